@@ -312,6 +312,16 @@ private:
             client_->send(order.at("to"), from_json(order.value("data", json())),
                           order.value("reply_to", ""), from_json(order.value("id", json())),
                           order.value("headers", jetway::Headers()));
+        } else if (what == "publish") {
+            publish(order);
+        } else if (what == "flush") {
+            client_->flush();
+        } else if (what == "subscribe") {
+            subscribe(order);
+        } else if (what == "next") {
+            line = {{"call", order.at("call")}, {"data", next_message(order)}};
+        } else if (what == "unsubscribe") {
+            subscription_of(order).close();
         } else if (what == "serve") {
             serve(order.at("name"), order.at("handler"), order.value("concurrency", 1));
         } else if (what == "close") {
@@ -325,6 +335,45 @@ private:
                     {"message", "this driver can't " + what}};
         }
         say(line);
+    }
+
+    void publish(const json& order) {
+        const std::string topic = order.at("topic");
+        const Value data = from_json(order.value("data", json()));
+        for (int i = 0; i < order.value("count", 1); ++i) {
+            client_->publish(topic, order.contains("count") ? Value(Value::Array{i, data}) : data);
+        }
+    }
+
+    void subscribe(const json& order) {
+        jetway::Subscription made = client_->subscribe(
+            order.at("filter"),
+            {order.value("latest", false), order.value("direct", false), order.value("ahead", 0U)});
+        const std::lock_guard<std::mutex> lock(mutex_);
+        subscriptions_.insert_or_assign(order.at("call").dump(), std::move(made));
+    }
+
+    jetway::Subscription& subscription_of(const json& order) {
+        const std::lock_guard<std::mutex> lock(mutex_);
+        return subscriptions_.at(order.at("subscription").dump());
+    }
+
+    json next_message(const json& order) {
+        jetway::Subscription& subscription = subscription_of(order);
+        std::optional<jetway::TopicMessage> message;
+        for (int i = 0; i < order.value("count", 1); ++i) {
+            message = order.contains("timeout") ? subscription.next(duration(order))
+                                                : subscription.next();
+            if (!message) {
+                return subscription.is_closed() ? json("end") : throw JetwayError("timeout");
+            }
+        }
+        return {{"topic", message->topic},
+                {"data", to_json(message->data)},
+                {"source", message->source},
+                {"missed", message->missed ? json(*message->missed) : json()},
+                {"gone", message->gone},
+                {"dropped", subscription.dropped()}};
     }
 
     static void write_parts(jetway::Stream& call, const json& order) {
@@ -514,7 +563,8 @@ private:
     std::optional<jetway::Client> client_;
     jetway::detail::Signal run_asked_;
     json run_call_;
-    std::map<std::string, std::uint64_t> requests_;  // by call
+    std::map<std::string, std::uint64_t> requests_;              // by call
+    std::map<std::string, jetway::Subscription> subscriptions_;  // by call
     std::mutex mutex_;
     std::map<std::string, std::deque<Answer>>
         waiting_;  // handlers that wait for `finish`, by service

@@ -3,6 +3,7 @@
 #include <jetway/client.h>
 #include <sys/wait.h>
 
+#include "code_of.h"
 #include "router.h"
 
 namespace {
@@ -103,4 +104,29 @@ TEST_CASE("a child inherits neither the connection nor a lock, and may call clos
     is_done = true;
     busy.join();
     CHECK(connections_to(router) == 1);
+}
+
+TEST_CASE("a child can't use its parent's topics, and its own messages leave at exit()") {
+    const Router router;
+    jetway::Client client(router.path());
+    jetway::Subscription numbers = client.subscribe("numbers");
+    client.publish("numbers", 0);
+    std::fflush(nullptr);
+    in_child([&]() -> int {
+        jetway::Client own(router.path());
+        own.publish("numbers", code_of([&] { client.publish("numbers"); }));
+        own.publish("numbers", code_of([&] { numbers.next(); }));
+        numbers.close();
+        for (int i = 0; i < 100; ++i) {
+            own.publish("numbers", i);
+        }
+        std::exit(0);
+    });
+    const auto next = [&] { return numbers.next(std::chrono::seconds(30)).value().data; };
+    CHECK(next().as<int>() == 0);
+    CHECK(next().as<std::string>() == "closed");
+    CHECK(next().as<std::string>() == "closed");
+    for (int i = 0; i < 100; ++i) {
+        REQUIRE(next().as<int>() == i);
+    }
 }

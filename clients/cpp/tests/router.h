@@ -1,4 +1,5 @@
 // A small router inside the test process. It brings envelopes to attached names and to `client-…` addresses.
+// Each subscription gets all published messages, whatever its filter and credit.
 #pragma once
 
 #include <jetway/detail/frame.h>
@@ -46,6 +47,7 @@ private:
         jetway::detail::Descriptor socket;
         std::string address;
         std::set<std::string> names;
+        std::vector<Value> subscriptions;
         jetway::detail::FrameReader reader;
     };
 
@@ -111,6 +113,7 @@ private:
             const Value body = jetway::detail::Unpacker(frame.body).value();
             if (frame.kind == FrameKind::hello) {
                 const Value hello = Value::Map{{"address", from.address},
+                                               {"topics", true},
                                                {"limits", Value::Map{{"maxFrame", 16 << 20}}}};
                 write(from, FrameKind::hello, jetway::detail::pack(hello));
             } else if (frame.kind == FrameKind::ping) {
@@ -119,11 +122,33 @@ private:
                 from.names.insert(body["services"][0]["name"].as<std::string>());
             } else if (frame.kind == FrameKind::detach) {
                 from.names.clear();
+            } else if (frame.kind == FrameKind::topic) {
+                on_topic(from, body);
             } else if (frame.kind == FrameKind::envelope) {
                 deliver(from, body.map());
             }
         }
         return true;
+    }
+
+    void on_topic(Connection& from, const Value& body) {
+        using Array = Value::Array;
+        if (body[0] == "sync") {
+            write(from, FrameKind::topic, jetway::detail::pack(Array{"synced", body[1]}));
+        } else if (body[0] == "subscribe") {
+            from.subscriptions.push_back(body[1]);
+        } else if (body[0] == "publish") {
+            Array messages;
+            for (std::size_t at = 1; at < body.array().size(); at += 2) {
+                messages.emplace_back(Array{body[at], 0, body[at + 1]});
+            }
+            for (const Connection& to : connections_) {
+                for (const Value& id : to.subscriptions) {
+                    write(to, FrameKind::topic,
+                          jetway::detail::pack(Array{"messages", id, "a", nullptr, 0, messages}));
+                }
+            }
+        }
     }
 
     void deliver(const Connection& from, Value::Map envelope) {

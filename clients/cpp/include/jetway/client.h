@@ -7,6 +7,7 @@
 //     client.run();
 #pragma once
 
+#include <atomic>
 #include <cstdlib>
 #include <functional>
 #include <memory>
@@ -17,6 +18,7 @@
 #include <vector>
 
 #include "jetway/detail/engine.h"
+#include "jetway/subscription.h"
 #include "jetway/version.h"
 
 namespace jetway {
@@ -70,8 +72,9 @@ public:
             throw JetwayError(
                 "usage", "`" + name + "` needs a concurrency from 1, and a weight from 1 to 65535");
         }
-        const detail::ServiceEntry entry{name, serving.weight, serving.version,
-                                         serving.capabilities, serving.concurrency, serving.own};
+        const detail::ServiceEntry entry{
+            name,       serving.weight, serving.version, serving.capabilities, serving.concurrency,
+            serving.own};
         constexpr bool answers_later = std::is_invocable_v<Function&, const Envelope&, Answer>;
         const bool has_threads =
             !answers_later && (serving.concurrency > 1 || takes_stream<Function>());
@@ -163,6 +166,28 @@ public:
         }
     }
 
+    // Publishes a message on a topic, such as `video/door`. It never waits for subscribers. The first message of a
+    // name waits for the router, and throws JetwayError if that refuses it. Later ones are written in the
+    // background. Without a router, the client keeps the newest 8 MiB.
+    void publish(std::string_view topic, const Value& data = {}) { topics().publish(topic, data); }
+
+    // Returns when the router has read all published messages. close() and exit() wait for that, too.
+    void flush(Duration timeout = {}) {
+        topics().flush(timeout > Duration::zero() ? timeout : options_.timeout);
+    }
+
+    // Subscribes to topics. After the name, `*` matches one part, and a final `**` the rest. Returns when the
+    // router has the subscription, and throws JetwayError if it refuses.
+    //
+    // With a `callback`, run() or process() calls it with each message, one at a time, while the Subscription
+    // lives. If the router ends such a subscription, Options::on_error gets the reason.
+    [[nodiscard]] Subscription subscribe(const std::string& filter,
+                                         const Subscribing& subscribing = {},
+                                         std::function<void(const TopicMessage&)> callback = {}) {
+        detail::TopicEngine& running = topics();
+        return {{engine_, &running}, running.subscribe(filter, subscribing, std::move(callback))};
+    }
+
     // Calls handlers and callbacks until close(), SIGTERM or SIGINT. After a signal it finishes what has come,
     // until a second signal or Options::shutdown_timeout. Signals that the program handles itself are left to it.
     void run() { engine().run(); }
@@ -208,11 +233,19 @@ private:
             engine_ = std::make_shared<detail::Engine>(router_, is_network_, options_);
         }
         if (engine_->is_foreign()) {
-            throw detail::not_run(JetwayError(
-                "closed",
-                "this client belongs to the parent process. Make a new one after fork()"));
+            throw detail::foreign_client();
         }
         return *engine_;
+    }
+
+    detail::TopicEngine& topics() {
+        if (topics_ == nullptr) {
+            detail::TopicEngine& running = engine().topics();
+            const detail::ForkGuard guard;
+            detail::flush_at_exit({engine_, &running});
+            topics_ = &running;
+        }
+        return *topics_;
     }
 
     template <class Function>
@@ -293,7 +326,8 @@ private:
     std::string router_;
     Options options_;
     bool is_network_ = false;
-    std::shared_ptr<detail::Engine> engine_;  // set under a ForkGuard
+    std::shared_ptr<detail::Engine> engine_;             // set under a ForkGuard
+    std::atomic<detail::TopicEngine*> topics_{nullptr};  // a shortcut, since engine() is slow
 };
 
 }  // namespace jetway

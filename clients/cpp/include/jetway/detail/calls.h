@@ -66,9 +66,8 @@ public:
         ++count(entry);
         const bool ready = open_ && !is_held(entry);
         const std::size_t others = bytes_[0][0] + bytes_[0][1];
-        const bool is_full = entry.is_answer()
-                                 ? !ready && has_no_room_aside(entry, now)
-                                 : others > 0 && others + entry.size > most_waiting;
+        const bool is_full = entry.is_answer() ? !ready && has_no_room_aside(entry, now)
+                                               : others > 0 && others + entry.size > most_waiting;
         const std::size_t most = entry.is_answer() ? answers_aside_max_ : most_waiting;
         started_ += entry.is_answer() ? 0U : 1U;
         bytes(entry) += entry.size;
@@ -281,7 +280,7 @@ public:
     // Appends the next frames. They count as written, since no frame is ever cut. written() must follow
     // when the operating system has all of them.
     void write_to(Bytes& output, Time now) {
-        constexpr std::size_t enough = std::size_t{16} << 10U;
+        const std::size_t enough = output.size() + (std::size_t{16} << 10U);
         while (!queue_.empty() && output.size() < enough) {
             const std::uint64_t id = queue_.front();
             queue_.pop_front();
@@ -381,8 +380,8 @@ private:
         Call call;
         Step step = Step::waiting;
         Time deadline;
-        std::size_t size = 0;    // what it adds to `bytes_`
-        std::size_t begins = 0;  // where its frame begins in the output
+        std::size_t size = 0;      // what it adds to `bytes_`
+        std::size_t begins = 0;    // where its frame begins in the output
         std::uint64_t number = 0;  // on its connection
         std::vector<Incoming> answers;
     };
@@ -457,9 +456,8 @@ private:
     // A router that stops holds `*`. It still takes answers.
     bool is_held(const Entry& entry) const {
         return is_suspended_ ||
-               (!held_.empty() &&
-                (held_.has(entry.call.destination) ||
-                 (entry.call.kind != Call::Kind::answer && held_.has("*"))));
+               (!held_.empty() && (held_.has(entry.call.destination) ||
+                                   (entry.call.kind != Call::Kind::answer && held_.has("*"))));
     }
 
     // lacks_room_for() bounds the other answers. Refusals need no handler, so they have a limit here.

@@ -16,6 +16,7 @@
 #include "jetway/detail/log.h"
 #include "jetway/detail/services.h"
 #include "jetway/detail/signals.h"
+#include "jetway/detail/topic_engine.h"
 #include "jetway/detail/wire.h"
 #include "jetway/options.h"
 #include "jetway/stream.h"
@@ -46,6 +47,8 @@ public:
 
     // True in a child of fork(), where the wire's thread doesn't exist.
     bool is_foreign() const { return process_ != ::getpid(); }
+
+    TopicEngine& topics() { return topics_; }
 
     std::string address() {
         const std::lock_guard<std::mutex> lock(mutex_);
@@ -141,7 +144,8 @@ public:
     bool work(Runner runner) {
         write_log();
         std::unique_lock<std::mutex> lock(mutex_);
-        if (runner != Runner::threads && !due_.empty()) {
+        if (runner != Runner::threads && !due_.empty() &&
+            !(std::exchange(is_jobs_turn_, false) && has_job(runner))) {
             const std::function<void()> task = std::move(due_.front());
             due_.pop_front();
             lock.unlock();
@@ -174,15 +178,16 @@ public:
             wire_.wake();  // a signal may have come already
         }
         while (true) {
-            if (!due_.empty() || has_job(Runner::main) || log_.has_lines()) {
+            if (!has_ended_ && has_job(Runner::threads) &&
+                inbox_.jobs(Runner::threads) > idle_threads_) {
+                ++idle_threads_;
+                threads.emplace_back([this] { work_on_thread(); });
+            } else if (!due_.empty() || has_job(Runner::main) || log_.has_lines()) {
                 lock.unlock();
                 work(Runner::main);
                 lock.lock();
             } else if (has_ended_) {
                 break;
-            } else if (has_job(Runner::threads) && inbox_.jobs(Runner::threads) > idle_threads_) {
-                ++idle_threads_;
-                threads.emplace_back([this] { work_on_thread(); });
             } else {
                 changed_.wait(lock);
             }
@@ -391,18 +396,18 @@ private:
 
     void run_handler(const Job& job, Stream* stream, Answer::GiveWithHeaders give) {
         const bool is_one_way = stream == nullptr && is_nobody(asker_of(job.incoming.envelope));
-        const Answer answer(
-            std::in_place, [this, is_one_way, give = std::move(give)](
-                               const Value& data, const JetwayError* error, const Headers& headers) {
-                if (is_one_way && error != nullptr && error->cause == "no-answer") {
-                    error = nullptr;  // none was wanted
-                } else if (is_one_way && error != nullptr) {
-                    log_unreceived("a handler", *error);
-                }
-                const std::optional<JetwayError> own =
-                    error != nullptr ? std::optional(from_handler(*error)) : std::nullopt;
-                give(data, own ? &*own : nullptr, headers);
-            });
+        const Answer answer(std::in_place, [this, is_one_way, give = std::move(give)](
+                                               const Value& data, const JetwayError* error,
+                                               const Headers& headers) {
+            if (is_one_way && error != nullptr && error->cause == "no-answer") {
+                error = nullptr;  // none was wanted
+            } else if (is_one_way && error != nullptr) {
+                log_unreceived("a handler", *error);
+            }
+            const std::optional<JetwayError> own =
+                error != nullptr ? std::optional(from_handler(*error)) : std::nullopt;
+            give(data, own ? &*own : nullptr, headers);
+        });
         const std::optional<JetwayError> failure =
             guard("a handler", [&] { (*job.handler)(job.incoming.open(), answer, stream); });
         if (failure) {
@@ -584,7 +589,7 @@ private:
         }
         const bool had_set_aside = inbox_.has_set_aside();
         Time next = services_.turn(now, [this] { wire_.flush(); });
-        next = std::min(next, log_.flush(now));
+        next = std::min({next, log_.flush(now), topics_.turn(now)});
         const bool was_full = std::exchange(is_full_, !protocol_.calls().has_room_for_answers());
         if ((was_full && !is_full_) || had_set_aside || log_.has_lines()) {
             show_due();
@@ -614,7 +619,8 @@ private:
     std::weak_ptr<Errors> last_error_;
     Signal due_signal_;
     bool is_due_shown_ = false;
-    bool has_loop_ = false;  // the program uses `due_signal_`
+    bool is_jobs_turn_ = false;  // a busy subscription must not starve the handlers
+    bool has_loop_ = false;      // the program uses `due_signal_`
 
     int runners_ = 0;  // threads in run()
     std::size_t idle_threads_ = 0;
@@ -629,6 +635,16 @@ private:
     Services services_{protocol_};
     Inbox& inbox_ = services_.inbox();
     Wire wire_;
+    TopicEngine topics_{mutex_,
+                        protocol_.topics(),
+                        wire_,
+                        options_.timeout,
+                        {[this](std::function<void()> task) {
+                             is_jobs_turn_ = true;
+                             add_due(std::move(task));
+                         },
+                         [this](const JetwayError& error) { refused(error); },
+                         [this] { write_log(); }, [this] { return log_.has_lines(); }}};
 };
 
 }  // namespace jetway::detail

@@ -4,10 +4,18 @@
 #include <pthread.h>
 #include <unistd.h>
 
+#include <cstdint>
 #include <mutex>
 #include <set>
 
+#include "jetway/error.h"
+
 namespace jetway::detail {
+
+inline JetwayError foreign_client() {
+    return not_run(JetwayError(
+        "closed", "this client belongs to the parent process. Make a new one after fork()"));
+}
 
 // While one of these lives, fork() waits. So a child never inherits this lock, or half of a change
 // that was made under it. Take no other lock meanwhile.
@@ -19,6 +27,9 @@ public:
     void close_in_children(int socket) const { state_.sockets.insert(socket); }
     void forget(int socket) const { state_.sockets.erase(socket); }
 
+    // It grows in each child, and never changes in a process that has several threads.
+    static const std::uint64_t& forks() { return state().forks; }
+
 private:
     struct State {
         State() {
@@ -28,6 +39,7 @@ private:
 
         std::mutex mutex;
         std::set<int> sockets;
+        std::uint64_t forks = 0;
     };
 
     static State& state() {
@@ -40,6 +52,7 @@ private:
             ::close(socket);
         }
         state().sockets.clear();
+        ++state().forks;
         state().mutex.unlock();
     }
 

@@ -29,6 +29,7 @@ enum class FrameKind : std::uint8_t {
     returned = 21,
     backlog = 23,
     discard = 24,
+    topic = 25,
 };
 
 constexpr std::size_t header_size = 8;

@@ -27,6 +27,13 @@ public:
         return *this;
     }
 
+    Packer& binary(std::string_view bytes) {
+        head(bytes.size(), 0, -1, 0xc4, 0xc5);
+        const auto* begin = reinterpret_cast<const std::uint8_t*>(bytes.data());
+        bytes_.insert(bytes_.end(), begin, begin + bytes.size());
+        return *this;
+    }
+
     Packer& number(std::uint64_t number) {
         if (number < 0x80) {
             bytes_.push_back(static_cast<std::uint8_t>(number));
@@ -191,6 +198,32 @@ public:
             throw JetwayError("bad-data", "a map is expected");
         }
         return item.size;
+    }
+
+    // The same for an array.
+    std::uint64_t array() {
+        const Item item = next();
+        if (item.type != Type::array) {
+            throw JetwayError("bad-data", "an array is expected");
+        }
+        return item.size;
+    }
+
+    // The content of a text or of bytes, which is neither copied nor checked.
+    std::string_view view() {
+        const Item item = next();
+        if (item.type != Type::text && item.type != Type::bytes) {
+            throw JetwayError("bad-data", "text or bytes are expected");
+        }
+        return {reinterpret_cast<const char*>(take(item.size)),
+                static_cast<std::size_t>(item.size)};
+    }
+
+    // Goes past the next value if it is nil.
+    bool take_nil() {
+        const bool is_nil = !at_end() && *at_ == 0xc0;
+        at_ += is_nil ? 1 : 0;
+        return is_nil;
     }
 
     // Goes past one value, however deep it is.

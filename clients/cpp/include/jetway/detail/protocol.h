@@ -6,6 +6,7 @@
 
 #include "jetway/detail/calls.h"
 #include "jetway/detail/discards.h"
+#include "jetway/detail/topics.h"
 
 namespace jetway::detail {
 
@@ -77,6 +78,7 @@ public:
 
     Calls& calls() { return calls_; }
     const Calls& calls() const { return calls_; }
+    Topics& topics() { return topics_; }
     const std::string& address() const { return address_; }
     bool is_up() const { return state_ == State::up; }
     bool has_ended() const { return state_ == State::ended; }
@@ -161,6 +163,7 @@ public:
         state_ = State::ended;
         address_.clear();
         calls_.end();
+        topics_.end(control_);
         if (greeted) {
             report_discards();
             write(FrameKind::goodbye,
@@ -181,6 +184,7 @@ public:
                          {"services", Value::Array{}},
                          {"calls", true},
                          {"backlog", true},
+                         {"topics", true},
                          {"session", session_}};
         if (!options_.token.empty()) {
             hello.emplace_back("token", options_.token);
@@ -205,6 +209,7 @@ public:
             why.code == "forbidden" || why.code == "version" || why.code == "bad-hello";
         refusal_ = refused ? std::optional<JetwayError>(why) : std::nullopt;
         calls_.closed(why, refused, written_);
+        topics_.closed(refusal_);
         if (refused) {
             fail_services(why);
         }
@@ -240,6 +245,7 @@ public:
             }
             output_.swap(control_);
             if (state_ == State::up) {
+                topics_.write_to(output_);
                 calls_.write_to(output_, now);
             }
         }
@@ -262,6 +268,7 @@ public:
 
     void tick(Time now) {
         calls_.expire(now);
+        topics_.tick(now);
         if (now >= restart_ends_) {
             restart_ends_ = Time::max();
             calls_.give_up_suspended();
@@ -285,7 +292,7 @@ public:
     }
 
     Time next_tick() const {
-        const Time calls = std::min(calls_.next_deadline(), restart_ends_);
+        const Time calls = std::min({calls_.next_deadline(), topics_.next_tick(), restart_ends_});
         if (state_ == State::greeting) {
             return std::min(calls, connected_ + options_.greeting_time);
         }
@@ -362,7 +369,18 @@ private:
     void hold(const Value& body, Time now) {
         const auto allowance = body["allow"].is_nil() ? 0 : body["allow"].as<std::uint64_t>();
         calls_.hold(body["destination"].as<std::string>(),
-                    static_cast<std::uint32_t>(std::min<std::uint64_t>(allowance, UINT32_MAX)), now);
+                    static_cast<std::uint32_t>(std::min<std::uint64_t>(allowance, UINT32_MAX)),
+                    now);
+        if (body["destination"] == "*") {
+            topics_.hold();
+        }
+    }
+
+    void resume(const std::string& destination, Time now) {
+        calls_.resume(destination, now);
+        if (destination == "*") {
+            topics_.resume(now);
+        }
     }
 
     void take_back(const Value& returned, Time now) {
@@ -403,6 +421,9 @@ private:
             case FrameKind::envelope:
                 envelope(std::move(frame));
                 break;
+            case FrameKind::topic:
+                topics_.received(std::move(frame.body));
+                break;
             case FrameKind::ping:
                 write_frame(control_, FrameKind::pong, frame.body);
                 break;
@@ -413,7 +434,7 @@ private:
                 hold(Unpacker(frame.body).value(), now);
                 break;
             case FrameKind::resume:
-                calls_.resume(Unpacker(frame.body).value()["destination"].as<std::string>(), now);
+                resume(Unpacker(frame.body).value()["destination"].as<std::string>(), now);
                 break;
             case FrameKind::cancel: {
                 const Value request = Unpacker(frame.body).value();
@@ -472,6 +493,7 @@ private:
         events_.log(6, "connected as " + address_);
         events_.connected(address_);
         calls_.opened(address_.substr(address_.find('@') + 1), max_frame, has_jobs_);
+        topics_.opened(hello["topics"] == Value(true), max_frame, now);
         if (std::exchange(was_greeted_, true)) {
             report_work(false, true, now);
         }
@@ -491,7 +513,8 @@ private:
             incoming.emplace(std::move(frame));
         } catch (const JetwayError& error) {
             events_.log(4, "dropped a malformed envelope: " + error.message);
-            discard({address_.substr(0, address_.find('@')), {}, {}, "bad-envelope", error.message});
+            discard(
+                {address_.substr(0, address_.find('@')), {}, {}, "bad-envelope", error.message});
             return;
         }
         const Envelope& envelope = incoming->envelope;
@@ -581,6 +604,7 @@ private:
     const Events events_;
     std::minstd_rand random_;
     Calls calls_;
+    Topics topics_{events_.refused};
     Bytes session_ = Bytes(session_size);
     std::function<Value::Map(bool has_jobs, Time now)> describe_work_;
     std::function<Value::Map()> describe_backlog_;
@@ -590,8 +614,8 @@ private:
 
     State state_ = State::away;
     std::string address_;
-    bool has_calls_ = false;  // the router takes CANCEL
-    bool has_jobs_ = false;   // it takes WORK, and may continue the session
+    bool has_calls_ = false;    // the router takes CANCEL
+    bool has_jobs_ = false;     // it takes WORK, and may continue the session
     bool has_backlog_ = false;  // it takes BACKLOG and DISCARD
     bool was_greeted_ = false;
     Time restart_ends_ = Time::max();

@@ -106,6 +106,7 @@ public:
         }
         if (is_open()) {
             step_ = Step::draining;
+            protocol_.topics().unsubscribe_all();
             protocol_.detach_all([this] { is_detached_ = true; });
         }
     }
@@ -141,7 +142,7 @@ public:
         inbox_.review();
         if (step_ == Step::draining) {
             if ((is_detached_ && inbox_.is_idle() && !calls.has_answers() &&
-                 protocol_.confirm_one_way()) ||
+                 protocol_.confirm_one_way() && protocol_.topics().finish(now, step_ends_)) ||
                 now >= step_ends_) {
                 give_up(now);
             } else if (now >= next_notice_) {
@@ -209,8 +210,12 @@ private:
 
     void discard(const Asked& asked, const JetwayError& why) {
         if (!asked.is_streamed) {  // its stream tells the caller, and is counted
-            protocol_.discard({asked.service, asked.source, {}, why.begun ? "link-lost" : why.code,
-                               why.message, is_nobody(asked.asker) && !asked.is_error});
+            protocol_.discard({asked.service,
+                               asked.source,
+                               {},
+                               why.begun ? "link-lost" : why.code,
+                               why.message,
+                               is_nobody(asked.asker) && !asked.is_error});
         }
     }
 
@@ -265,7 +270,7 @@ private:
     bool is_detached_ = false;
     bool has_given_up_jobs_ = false;
     Time next_notice_ = Time::max();  // of what a shutdown waits for
-    Time next_sign_{};  // of life, while the owner doesn't read
+    Time next_sign_{};                // of life, while the owner doesn't read
 };
 
 }  // namespace jetway::detail

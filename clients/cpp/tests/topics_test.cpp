@@ -1,0 +1,99 @@
+// Topics with threads and loops, and the client's bounds. clients/conformance tests the protocol.
+#include <doctest/doctest.h>
+#include <jetway/client.h>
+
+#include "code_of.h"
+#include "router.h"
+
+TEST_CASE("the messages of several threads arrive in each thread's order, without a flush") {
+    constexpr int count = 2'000;
+    const Router router;
+    jetway::Client publisher(router.path());
+    jetway::Client subscriber(router.path());
+    jetway::Subscription all = subscriber.subscribe("numbers/*");
+    const auto publish = [&](const char* topic) {
+        for (int i = 0; i < count; ++i) {
+            publisher.publish(topic, i);
+        }
+    };
+    std::thread other(publish, "numbers/a");
+    publish("numbers/b");
+    other.join();
+    std::map<std::string, int> next;
+    for (const jetway::TopicMessage& message : all) {
+        REQUIRE(message.data.as<int>() == next[message.topic]++);
+        if (next["numbers/a"] + next["numbers/b"] == 2 * count) {
+            all.close();
+        }
+    }
+}
+
+TEST_CASE("a subscription may outlive its client, which wakes its reader") {
+    const Router router;
+    auto client = std::make_unique<jetway::Client>(router.path());
+    jetway::Subscription quiet = client->subscribe("quiet");
+    CHECK(!quiet.next(jetway::Duration::zero()));
+    CHECK(!quiet.is_closed());
+    std::thread reader([&] { CHECK(!quiet.next()); });
+    client.reset();
+    reader.join();
+    CHECK(quiet.is_closed());
+}
+
+TEST_CASE("a program's own loop gets messages, also after its callback has thrown") {
+    const Router router;
+    jetway::Options options;
+    options.log = [](int, std::string_view) {};
+    jetway::Client client(router.path(), options);
+    int seen = 0;
+    const auto numbers = client.subscribe("numbers", {}, [&](const jetway::TopicMessage& message) {
+        CHECK(message.data.as<int>() == seen);
+        if (++seen == 3) {
+            throw std::runtime_error("three");
+        }
+    });
+    for (int i = 0; i < 600; ++i) {
+        client.publish("numbers", i);
+    }
+    for (pollfd due{client.fd(), POLLIN, 0}; seen < 600; client.process()) {
+        REQUIRE(::poll(&due, 1, 30'000) == 1);
+    }
+}
+
+TEST_CASE("a callback that always has another message doesn't starve handlers") {
+    const Router router;
+    jetway::Client client(router.path());
+    const auto again = [&](const jetway::TopicMessage&) {
+        client.publish("busy");
+        client.flush();
+    };
+    const auto busy = client.subscribe("busy", {}, again);
+    client.serve("stop", [&](const jetway::Envelope&) { client.close(); });
+    again({});
+    client.send("stop");
+    client.run();
+    CHECK(busy.is_closed());
+}
+
+TEST_CASE("kept messages are fitted to the frames of the next router") {
+    constexpr std::size_t max_frame = 10'000;
+    std::vector<std::string> reported;
+    jetway::detail::Topics topics(
+        [&](const jetway::JetwayError& why) { reported.push_back(why.code); });
+    for (int i = 0; i < 100; ++i) {
+        topics.publish("kept", std::string(i == 50 ? max_frame : 500, 'x'));
+    }
+    topics.opened(true, max_frame, {});
+    jetway::Bytes output;
+    topics.write_to(output);
+    jetway::detail::FrameReader reader;
+    reader.add(output.data(), output.size());
+    std::uint64_t count = 0;
+    for (jetway::detail::Frame frame; reader.next(frame);) {
+        CHECK(frame.body.size() < max_frame);
+        count += jetway::detail::Unpacker(frame.body).array() / 2;
+    }
+    CHECK(count == 99);
+    CHECK(reported == std::vector<std::string>{"too-large"});
+    CHECK(code_of([&] { topics.publish("kept", std::string(max_frame, 'x')); }) == "too-large");
+}
