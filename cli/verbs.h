@@ -40,6 +40,8 @@
     ROW(listen, "listen", use, "Attach a service, and print its messages")                 \
     ROW(map, "map", use, "Put files or lines through a pool of workers")                   \
     ROW(serve, "serve", use, "Attach a service, and answer its requests")                  \
+    ROW(publish, "publish", use, "Publish messages on a topic")                            \
+    ROW(subscribe, "subscribe", use, "Print the messages of topics")                       \
     ROW(watch, "watch", use, "Watch the instances of a service for changes")               \
     ROW(connect, "connect", use, "Connect stdin and stdout to a TCP service")              \
     ROW(forward, "forward", use, "Forward a local port to a TCP service")                  \

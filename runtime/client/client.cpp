@@ -93,6 +93,12 @@ struct Client::Core {
                         }
                     }};
     }
+    static auto deferred(Client& client, OnConfirmed done) {
+        return [&client, done = std::move(done)](const std::optional<JetwayError>& error) {
+            client.later(
+                [done, error] { done(error ? error_from(*error) : base::Result<void>()); });
+        };
+    }
     detail::Time now() const { return time_of(loop.now()); }
 
     io::Loop& loop;
@@ -100,6 +106,7 @@ struct Client::Core {
     detail::SignalCount signals;
     detail::Services services{protocol};
     const detail::Incoming* handled = nullptr;  // while a Handler runs
+    std::uint32_t subscription = 0;
 };
 
 Client::Client(Runtime& runtime, transport::Target router, Options options)
@@ -385,12 +392,9 @@ void Client::serve(const envelope::ServiceEntry& service, int concurrency, Handl
     handler_ = std::move(handler);
     core_->services.inbox().add(service.name, {}, concurrency, detail::Runner::main,
                                 service.capabilities);
-    core_->protocol.attach(
-        {service.name, static_cast<int>(service.weight), service.version, service.capabilities,
-         concurrency, service.own.names()},
-        [this, done = std::move(done)](const std::optional<JetwayError>& error) {
-            later([done, error] { done(error ? error_from(*error) : base::Result<void>()); });
-        });
+    core_->protocol.attach({service.name, static_cast<int>(service.weight), service.version,
+                            service.capabilities, concurrency, service.own.names()},
+                           Core::deferred(*this, std::move(done)));
     wake();
 }
 
@@ -495,6 +499,72 @@ bool Client::has_given_up_jobs() const {
 
 bool Client::has_stopped() const {
     return core_->protocol.has_ended();
+}
+
+// --- Topics
+
+base::Result<void> check_topic(std::string_view text, bool is_filter) {
+    try {
+        detail::check_topic(text, is_filter);
+    } catch (const JetwayError& error) {
+        return error_from(error);
+    }
+    return {};
+}
+
+base::Result<void> Client::publish(std::string_view topic, base::ByteView data) {
+    constexpr std::string_view nil = "\xc0";
+    try {
+        core_->protocol.topics().publish(topic, data.empty() ? nil : base::as_text(data));
+    } catch (const JetwayError& error) {
+        return error_from(error);
+    }
+    wake();
+    return {};
+}
+
+std::size_t Client::unpublished() const {
+    return core_->protocol.topics().unsent();
+}
+
+void Client::confirm_published(std::string_view topic, OnConfirmed done) {
+    core_->protocol.topics().sync(
+        {Core::deferred(*this, std::move(done)), std::string(detail::name_of_topic(topic))});
+    wake();
+}
+
+void Client::subscribe(const TopicFilter& filter, OnConfirmed done) {
+    detail::Topics& topics = core_->protocol.topics();
+    const auto tell = Core::deferred(*this, std::move(done));
+    try {
+        core_->subscription = topics.subscribe(
+            filter.text, {.latest = filter.latest, .direct = filter.direct}, core_->now());
+        topics.sync({tell, {}, core_->subscription});
+    } catch (const JetwayError& error) {
+        tell(error);
+    }
+    wake();
+}
+
+base::Result<std::optional<Publication>> Client::next_publication() {
+    detail::Topics& topics = core_->protocol.topics();
+    std::optional<Publication> taken;
+    try {
+        if (const auto one = topics.next(core_->subscription)) {
+            taken = Publication{one->topic, one->source, base::as_bytes(one->data), one->missed,
+                                one->gone};
+        }
+    } catch (const JetwayError& error) {
+        return error_from(error);
+    }
+    if (topics.has_control_output()) {
+        flush();
+    }
+    return taken;
+}
+
+std::uint64_t Client::dropped_publications() const {
+    return core_->protocol.topics().dropped(core_->subscription);
 }
 
 // --- Blocking. The core and the Dialler have deadlines, so these waits end.

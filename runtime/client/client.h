@@ -12,6 +12,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "base/result.h"
@@ -53,6 +54,24 @@ struct FailureDetail {
     static FailureDetail of(base::ByteView error);
 };
 base::Bytes pack_failure(const base::Error& error, const FailureDetail& detail);
+
+// A message of a topic. Its views are valid until the next one is taken.
+struct Publication {
+    std::string_view topic;
+    std::string_view source;
+    base::ByteView data;  // raw msgpack
+    std::optional<std::uint64_t> missed;
+    bool is_gone = false;
+};
+
+struct TopicFilter {
+    std::string text;
+    bool latest = false;
+    bool direct = false;
+};
+
+// The error is `bad-topic`.
+base::Result<void> check_topic(std::string_view text, bool is_filter);
 
 class Client final : private io::StreamHandler, private TurnEnd {
 public:
@@ -141,6 +160,19 @@ public:
     std::string call_id() const;
     bool has_given_up_jobs() const;
     bool has_stopped() const;
+
+    using OnConfirmed = std::function<void(const base::Result<void>&)>;
+    // Data is raw msgpack. The caller must keep unpublished() small.
+    base::Result<void> publish(std::string_view topic, base::ByteView data);
+    // The bytes that publish() has taken and not written yet.
+    std::size_t unpublished() const;
+    // `done` hears when a router has taken or refused the topic's messages so far.
+    void confirm_published(std::string_view topic, OnConfirmed done);
+    // Begins this client's one subscription. `done` hears when a router has taken or refused it.
+    void subscribe(const TopicFilter& filter, OnConfirmed done);
+    // Takes a message, or asks the router for one. Fails if the subscription has ended.
+    base::Result<std::optional<Publication>> next_publication();
+    std::uint64_t dropped_publications() const;
 
     // Blocking.
 

@@ -42,7 +42,7 @@ Output::~Output() {
 
 bool Output::write(std::string text) {
     flush();
-    if (!is_flushed() && queued_bytes_ + text.size() > queued_bytes_max) {
+    if (!text.empty() && !is_flushed() && queued_bytes_ + text.size() > queued_bytes_max) {
         ++dropped_;
         return false;
     }

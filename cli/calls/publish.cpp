@@ -1,0 +1,268 @@
+// `jetway publish`: publishes a value, the lines of stdin, or the data that a service receives.
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <CLI/CLI.hpp>
+#include <array>
+#include <cerrno>
+#include <cstring>
+
+#include "cli/calls/payload.h"
+#include "cli/calls/service.h"
+#include "cli/queued_output.h"
+#include "cli/verbs.h"
+#include "runtime/io/loop/readable.h"
+
+namespace jetway::cli {
+
+namespace {
+
+struct PublishOptions {
+    RouterOptions router;
+    PayloadOptions payload;
+    std::string topic;
+    std::string from;
+    std::uint64_t count = 1;
+    bool has_lines = false;
+};
+
+// Publishes in batches, and lets the router confirm each one. It takes no more input while many are
+// unconfirmed, so the client never has to drop any.
+class PublishCommand {
+public:
+    PublishCommand(client::Client& client, const PublishOptions& options)
+        : client_(client),
+          runtime_(client.runtime()),
+          options_(options),
+          signals_(runtime_.loop(), {SIGINT, SIGTERM}, [this](int number) {
+              is_stopping_ = true;
+              if (!options_.has_lines) {
+                  exit_code_ = exit_by_signal + number;
+              }
+          }) {
+        client_.set_events(
+            {.refused = [this](const base::Error& why) { on_failure(why); }, .warning = complain});
+    }
+
+    int repeat(const base::Bytes& data) {
+        for (std::uint64_t left = options_.count; left > 0 && !is_stopping_;) {
+            if (!await_room(runtime_.now() + options_.router.timeout)) {
+                return fail_unconfirmed();
+            }
+            for (; left > 0 && !is_stopping_ && client_.unpublished() < window_bytes; --left) {
+                publish(data);
+            }
+            confirm();
+        }
+        return finish();
+    }
+
+    int read_lines() {
+        bool is_readable = false;
+        const int flags = ::fcntl(STDIN_FILENO, F_GETFL);
+        // A file can't be watched, and is always readable.
+        const auto input =
+            io::Readable::watch(runtime_.loop(), STDIN_FILENO, [&] { is_readable = true; });
+        ::fcntl(STDIN_FILENO, F_SETFL, flags);  // other processes share them
+        while (await_room(base::never) && !is_stopping_) {
+            if (input) {
+                is_readable = false;
+                (*input)->start();
+                runtime_.wait_until([&] { return is_readable || is_stopping_; }, base::never);
+                (*input)->stop();
+            }
+            if (!is_stopping_) {
+                read_some();
+                confirm();
+            }
+        }
+        return finish();
+    }
+
+private:
+    static constexpr std::size_t window_bytes = std::size_t{256} << 10U;
+    static constexpr std::size_t line_bytes_max = std::size_t{64} << 20U;
+    static constexpr std::size_t unconfirmed_max = 1'024;
+
+    void read_some() {
+        std::array<char, 8'192> buffer{};  // so many empty lines still fit into the client's queue
+        const ssize_t size = ::read(STDIN_FILENO, buffer.data(), buffer.size());
+        if (size < 0 && errno != EINTR && errno != EAGAIN) {
+            on_failure({"usage", std::string("cannot read stdin: ") + std::strerror(errno)});
+        }
+        for (std::size_t i = 0; std::cmp_less(i, size) && !is_stopping_; ++i) {
+            buffer[i] == '\n' ? publish_line() : line_.push_back(buffer[i]);
+        }
+        if (line_.size() > line_bytes_max) {
+            on_failure({"too-large", "a line has more than 64 MiB"});
+        } else if (size == 0 && !line_.empty()) {
+            publish_line();
+        }
+        is_stopping_ = is_stopping_ || size == 0;
+    }
+
+    void publish_line() {
+        ++line_number_;
+        if (!options_.payload.raw && line_.ends_with('\r')) {
+            line_.pop_back();
+        }
+        if (const auto data = pack_payload(line_, options_.payload.json, options_.payload.raw)) {
+            publish(*data);
+        } else if (!line_.empty()) {
+            on_failure({data.error().code,
+                        "line " + std::to_string(line_number_) + ": " + data.error().detail});
+        }
+        line_.clear();
+    }
+
+    void publish(const base::Bytes& data) {
+        if (const base::Result<void> taken = client_.publish(options_.topic, data); !taken) {
+            return on_failure(taken.error());
+        }
+        has_batch_ = true;
+    }
+
+    void confirm() {
+        if (!std::exchange(has_batch_, false)) {
+            return;
+        }
+        ++unconfirmed_;
+        client_.confirm_published(options_.topic, [this](const base::Result<void>& result) {
+            --unconfirmed_;
+            if (!result) {
+                on_failure(result.error());
+            }
+        });
+    }
+
+    // After a broken connection, the rest still goes to the next router.
+    void on_failure(const base::Error& why) {
+        if (std::exchange(last_failure_, why.code) != why.code) {
+            exit_code_ = fail("publish " + options_.topic, why);
+        }
+        is_stopping_ = is_stopping_ || why.code != "link-lost";
+    }
+
+    bool await_room(base::Instant deadline) {
+        return runtime_.wait_until(
+            [this] {
+                return is_stopping_ ||
+                       (client_.unpublished() < window_bytes && unconfirmed_ < unconfirmed_max);
+            },
+            deadline);
+    }
+
+    int finish() {
+        const base::Instant deadline = runtime_.now() + options_.router.timeout;
+        return runtime_.wait_until([this] { return unconfirmed_ == 0; }, deadline)
+                   ? exit_code_
+                   : fail_unconfirmed();
+    }
+
+    int fail_unconfirmed() const {
+        return fail("publish " + options_.topic, {client_.is_open() ? "timeout" : "no-router",
+                                                  "no router has confirmed the messages in time"});
+    }
+
+    client::Client& client_;
+    client::Runtime& runtime_;
+    const PublishOptions& options_;
+    io::Signals signals_;
+    std::string line_;
+    std::uint64_t line_number_ = 0;
+    std::size_t unconfirmed_ = 0;  // batches
+    bool has_batch_ = false;
+    bool is_stopping_ = false;
+    std::string last_failure_;
+    int exit_code_ = exit_yes;
+};
+
+// A job ends when the router has confirmed its message. Until then, the next ones wait in the inbox.
+int publish_from_service(const PublishOptions& options) {
+    Service service({.router = options.router,
+                     .entry = {.name = options.from, .capabilities = {}, .version = {}},
+                     .doing = "publishing " + options.topic + ", and listening",
+                     .shutdown_timeout = options.router.timeout});
+    QueuedOutput output(service.loop());
+    int failure = exit_yes;
+    const auto end_job = [&](std::uint64_t job, const base::Result<void>& result) {
+        service.client().answer(job, result ? base::Result(base::ByteView()) : result.error());
+        if (!result) {
+            failure = fail("publish " + options.topic, result.error());
+            if ((failure == exit_not_permitted || result.error().code == "unsupported") &&
+                !service.is_stopping()) {
+                service.stop();
+            }
+        }
+    };
+    const int exit_code = service.run([&](const envelope::EnvelopeView& view, std::uint64_t job) {
+        client::Client& client = service.client();
+        if (!view.error.empty()) {
+            fail("an error came from " + std::string(view.source), envelope::error_of(view));
+            client.skip(job);
+        } else if (!view.stream.empty()) {
+            client.answer(job, no_streams("jetway publish"));
+        } else if (const auto taken = client.publish(options.topic, view.data); !taken) {
+            end_job(job, taken);
+        } else {
+            client.confirm_published(options.topic, std::bind_front(end_job, job));
+        }
+    });
+    return failure != exit_yes ? failure : exit_code;
+}
+
+int run_publish(const PublishOptions& options) {
+    if (!options.from.empty()) {
+        return publish_from_service(options);
+    }
+    const base::Result<base::Bytes> data =
+        options.has_lines ? base::Result(base::Bytes()) : read_payload(options.payload);
+    if (!data) {
+        return fail("nothing published", data.error());
+    }
+    client::Runtime runtime;
+    int exit_code = exit_yes;
+    const auto client = reach_router(runtime, options.router, exit_code);
+    if (!client) {
+        return exit_code;
+    }
+    PublishCommand command(*client, options);
+    return options.has_lines ? command.read_lines() : command.repeat(*data);
+}
+
+}  // namespace
+
+void add_publish(CLI::App& verb, Context& context) {
+    verb.footer(
+        "Exit code 0 means that this machine's router has confirmed all messages. It needs no\n"
+        "subscriber, and waits for none. The topic's value is gone 10 s after this command "
+        "ends.\n\n"
+        "--lines and --from go on when the router restarts, and Ctrl-C ends them. The service\n"
+        "of --from can be the --reply-to of a call. Errors that it receives go to stderr.\n\n"
+        "Examples:\n"
+        "  jetway publish temp/kitchen 21.5 --json-data\n"
+        "  jetway publish video/door --file frame.jpg --raw\n"
+        "  tail -f app.log | jetway publish logs/app --lines\n"
+        "  jetway publish video/door --from rendered");
+    const auto options = std::make_shared<PublishOptions>();
+    verb.add_option("TOPIC", options->topic, "a name, and any number of /part")
+        ->required()
+        ->check([](const std::string& text) {
+            const base::Result<void> checked = client::check_topic(text, false);
+            return checked ? std::string() : checked.error().detail;
+        });
+    add_payload(verb, options->payload);
+    verb.add_option("--count", options->count, "how many times to publish it")
+        ->type_name("N")
+        ->check(CLI::Range(std::uint64_t{1}, std::uint64_t{1'000'000'000}));
+    verb.add_flag("--lines", options->has_lines, "publish each line of stdin")
+        ->excludes("DATA", "--file", "--count");
+    verb.add_option("--from", options->from, "attach this service, and publish what it receives")
+        ->type_name("SERVICE")
+        ->check(service_name_check())
+        ->excludes("DATA", "--file", "--count", "--lines", "--json-data", "--raw");
+    add_router_options(verb, options->router);
+    verb.callback([options, &context] { context.exit_code = run_publish(*options); });
+}
+
+}  // namespace jetway::cli

@@ -1,0 +1,148 @@
+// Service: the part that `jetway listen`, `serve` and `publish --from` share.
+#pragma once
+
+#include <csignal>
+#include <optional>
+#include <string>
+
+#include "cli/find_router.h"
+#include "cli/output.h"
+#include "envelope/address.h"
+#include "runtime/client/client.h"
+#include "runtime/io/loop/signals.h"
+
+namespace jetway::cli {
+
+// Offers one service until a signal comes. It waits for its router, at the start and after a restart.
+class Service {
+public:
+    struct Options {
+        const RouterOptions& router;
+        envelope::ServiceEntry entry;
+        std::string doing;  // "serving"
+        int concurrency = 1;
+        base::Duration time_limit{};        // zero: none
+        base::Duration shutdown_timeout{};  // the same
+    };
+
+    explicit Service(Options options)
+        : options_(std::move(options)),
+          deadline_(options_.time_limit == base::Duration::zero()
+                        ? base::never
+                        : runtime_.now() + options_.time_limit),
+          signals_(runtime_.loop(), {SIGINT, SIGTERM}, [this](int number) {
+              stopping_ = true;
+              if (on_stop_) {
+                  on_stop_();
+              }
+              if (client_) {
+                  client_->on_stop_signal(number, options_.shutdown_timeout);
+              }
+          }) {}
+
+    io::Loop& loop() { return runtime_.loop(); }
+    client::Client& client() { return *client_; }
+    bool is_stopping() const { return stopping_; }
+
+    void on_cancelled(std::function<void(std::uint64_t job)> callback) {
+        on_cancelled_ = std::move(callback);
+    }
+
+    void on_stop(std::function<void()> callback) { on_stop_ = std::move(callback); }
+    // Finishes what has come, and then lets run() return.
+    void stop() {
+        stopping_ = true;
+        if (client_) {
+            client_->stop(options_.shutdown_timeout);
+        }
+    }
+
+    // Returns the exit code.
+    int run(client::Client::Handler handler) {
+        wait_for_socket();
+        int exit_code = exit_yes;
+        const auto access = stopping_ ? std::nullopt : find_router(options_.router, exit_code);
+        if (!access) {
+            return exit_code;
+        }
+        client_.emplace(runtime_, access->router, access->options);
+        if (const base::Result<void> attached = attach(access->router, std::move(handler));
+            !attached && !stopping_) {
+            return fail_to_connect(access->router, options_.router, attached.error());
+        }
+        if (!runtime_.wait_until([this] { return client_->has_stopped(); }, deadline_)) {
+            complain("timeout: not enough envelopes arrived in time");
+            return exit_timeout;
+        }
+        runtime_.wait_until([this] { return loop().lingering() == 0; },
+                            runtime_.now() + std::chrono::milliseconds(500));
+        return client_->has_given_up_jobs() ? exit_negative : exit_yes;
+    }
+
+private:
+    static void say_waiting(const std::string& where) {
+        complain("waiting for a router at " + where +
+                 ": start one with `jetway run`, or name another with --socket");
+    }
+
+    // If no router is named, it can only be found once it has a socket.
+    void wait_for_socket() {
+        for (bool first = true; !stopping_ && runtime_.now() < deadline_; first = false) {
+            const Environment here = read_environment();
+            if (!options_.router.socket.empty() || !here.socket_variable.empty() ||
+                !here.sockets.empty() || (here.fault && here.fault->code != "ENOENT")) {
+                return;
+            }
+            if (first) {
+                say_waiting(here.directory);
+            }
+            runtime_.wait_until([this] { return stopping_; },
+                                runtime_.now() + std::chrono::milliseconds(200));
+        }
+    }
+
+    // Waits until the router has the name. Fails if waiting wouldn't help.
+    base::Result<void> attach(const transport::Target& router, client::Client::Handler handler) {
+        client_->on_cancelled(on_cancelled_);
+        client_->serve(options_.entry, options_.concurrency, std::move(handler),
+                       [this](const base::Result<void>& result) { on_attached(result); });
+        const base::Error& failure = client_->why_closed();
+        const auto is_decided = [&] {
+            return attached_ || failure.code == "bad-frame" ||
+                   exit_code_of(failure.code) == exit_not_permitted;
+        };
+        runtime_.wait_until([&] { return attached_ || !failure.code.empty(); }, deadline_);
+        if (!is_decided()) {
+            say_waiting(router.text() + " (" + failure.detail + ")");
+            runtime_.wait_until(is_decided, deadline_);
+        }
+        return attached_.value_or(failure);
+    }
+
+    void on_attached(const base::Result<void>& result) {
+        attached_.emplace(result);
+        if (result) {
+            complain(options_.doing + " as " +
+                     envelope::make_address(options_.entry.name, client_->machine_id()));
+            client_->set_events({.connected = [] { complain("connected again"); },
+                                 .refused = [](const base::Error& why) { fail("refused", why); },
+                                 .warning = complain});
+        }
+    }
+
+    const Options options_;
+    client::Runtime runtime_;
+    const base::Instant deadline_;
+    io::Signals signals_;
+    std::function<void(std::uint64_t job)> on_cancelled_;
+    std::function<void()> on_stop_;
+    bool stopping_ = false;
+    std::optional<base::Result<void>> attached_;
+    std::optional<client::Client> client_;
+};
+
+inline base::Error no_streams(const std::string& command) {
+    return {"unsupported", "`" + command + "` takes no streamed calls"};
+}
+
+}  // namespace jetway::cli
