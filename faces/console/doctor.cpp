@@ -13,6 +13,7 @@
 #include "faces/console/fields.h"
 #include "faces/console/revocation_count.h"
 #include "faces/console/text.h"
+#include "faces/console/topic_views.h"
 #include "faces/console/views.h"
 #include "protocols/enrollment/ephemeral.h"
 #include "router/services/slots.h"
@@ -52,6 +53,7 @@ public:
             slow(router);
             find_in_events(router, normal_, found_);
             find_jobs_of_departed(router, found_);
+            find_topic_troubles(router, found_);
             catalog(router);
             settings(router);
             certificate(router);
@@ -375,13 +377,17 @@ private:
             const std::string terminal = text_at(row, "terminal");
             const bool is_connection =
                 terminal == "new" || terminal == "forwards" || terminal == "streams";
+            const bool is_topic = terminal == "topics";
             const std::string count =
-                format_plural(number_at(row, "count"), is_connection ? "connection" : "envelope");
+                format_plural(number_at(row, "count"), is_connection ? "connection"
+                                                       : is_topic    ? "topic request"
+                                                                     : "envelope");
             std::string what =
                 count + " for " +
                 (text_at(row, "destination").empty() ? "an unreadable destination"
                                                      : text_at(row, "destination")) +
-                (terminal.empty() || is_connection ? "" : " from terminal " + terminal) +
+                (terminal.empty() || is_connection || is_topic ? ""
+                                                               : " from terminal " + terminal) +
                 " refused with `" + code + "`: " + text_at(row, "why") + " (last " +
                 format_age(number_at(row, "lastMs")) + " ago)";
             const bool by_access_rule = cause_at(row).code == base::cause::access_rule;

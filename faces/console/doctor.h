@@ -30,7 +30,8 @@ struct RouterAnswers {
     // Both are about the whole mesh, and only of the router that `doctor` is connected to.
     envelope::Json policies{};
     VersionsUp versions_up{};
-    envelope::Json pools{};  // only if the mesh has a pool
+    envelope::Json pools{};   // only if the mesh has a pool
+    envelope::Json topics{};  // only if its status shows trouble with topics
 };
 
 struct Finding {

@@ -13,6 +13,7 @@
 #include "faces/console/fields.h"
 #include "faces/console/table.h"
 #include "faces/console/text.h"
+#include "faces/console/topic_views.h"
 
 namespace jetway::console {
 
@@ -22,7 +23,7 @@ using envelope::Json;
 
 constexpr std::size_t asked_at_once = 128;  // requests without an answer
 
-constexpr std::array<std::pair<const char*, Json RouterAnswers::*>, 9> questions = {
+constexpr std::array<std::pair<const char*, Json RouterAnswers::*>, 10> questions = {
     {{"status", &RouterAnswers::status},
      {"neighbours", &RouterAnswers::neighbours},
      {"services", &RouterAnswers::services},
@@ -31,9 +32,12 @@ constexpr std::array<std::pair<const char*, Json RouterAnswers::*>, 9> questions
      {"events", &RouterAnswers::events},
      {"policy", &RouterAnswers::policies},
      {"config", &RouterAnswers::config},
-     {"pools", &RouterAnswers::pools}}};
+     {"pools", &RouterAnswers::pools},
+     {"topics", &RouterAnswers::topics}}};
 
-constexpr std::size_t pools_question = questions.size() - 1;
+// These two are asked only if other answers give a reason.
+constexpr std::size_t pools_question = questions.size() - 2;
+constexpr std::size_t topics_question = questions.size() - 1;
 
 std::string severity_name(Finding::Severity severity) {
     constexpr std::array<const char*, 3> names = {"error", "warning", "note"};
@@ -171,6 +175,8 @@ private:
             keep_own_services(router);
         } else if (field == &RouterAnswers::events && lacks_recent_events(answer)) {
             waiting_.push_back({asked.router, asked.question, true});
+        } else if (field == &RouterAnswers::status && may_have_topic_troubles(answer)) {
+            waiting_.push_back({asked.router, topics_question});
         }
     }
 

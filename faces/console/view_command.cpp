@@ -11,6 +11,7 @@
 #include "faces/console/graph_text.h"
 #include "faces/console/instance_check.h"
 #include "faces/console/text.h"
+#include "faces/console/topic_views.h"
 #include "faces/console/verbs.h"
 #include "faces/console/views.h"
 #include "router/services/policy.h"
@@ -57,7 +58,12 @@ public:
             return check_.on_answer(host, answer);
         }
         if (!answer) {
-            return host.fail(view_.request + " of router@" + host.machine(), answer.error());
+            base::Error error = answer.error();
+            if (view_.request == "topics" &&
+                error.detail.find("there is no request") != std::string::npos) {
+                error = {"unsupported", "that router is too old for topics: upgrade it to 0.5.0"};
+            }
+            return host.fail(view_.request + " of router@" + host.machine(), error);
         }
         host.print(view_.json ? json_line(*answer) + "\n" : view_.text(*answer, host.colour()));
         if (!view_.warning.empty()) {
@@ -242,6 +248,18 @@ Made make_routes(const Words& words) {
         };
     }
     return make_view(std::move(routes));
+}
+
+Made make_topics(const Words& words) {
+    Json args;
+    if (const std::string name = words.word(0); !name.empty()) {
+        if (const Result<void> valid = check_service(name); !valid) {
+            return valid.error();
+        }
+        args["name"] = name;
+    }
+    return make_view(
+        {.request = "topics", .args = args, .text = topics_text, .json = words.has("--json")});
 }
 
 Made make_graph(const Words& words) {

@@ -52,6 +52,7 @@ public:
         envelopes();
         services();
         pools();
+        topics();
         spans();
         stream_ends();
         streams();
@@ -583,6 +584,35 @@ private:
                 number(all_, "missedEvents"));
         counter("jetway_discarded_total", "Envelopes and answers that programs here have given up.",
                 number(all_, "discarded"));
+    }
+
+    // Programs choose names, keys and filters, so none of them is a label.
+    void topics() {
+        const Json& all = at(all_, "topics");
+        counter("jetway_topic_published_total", "Messages that programs here have published.",
+                number(all, "published"));
+        counter("jetway_topic_received_total", "Messages of topics from other routers.",
+                number(all, "received"));
+        counter("jetway_topic_deliveries_total",
+                "Messages that have left the queues of subscriptions and feeds, by outcome.");
+        for (const std::string_view outcome : {"sent", "replaced", "dropped", "cancelled"}) {
+            out_.add({{"outcome", outcome}}, number(all, outcome));
+        }
+        gauge("jetway_topic_waiting_messages", "Messages in these queues.", number(all, "waiting"));
+        gauge("jetway_topic_oldest_waiting_seconds", "How long the oldest of them has waited.",
+              number(all, "oldestWaitingMs") * milli);
+        gauge("jetway_topic_subscribers", "Subscriptions of clients, and feeds to other routers.");
+        out_.add({{"kind", "client"}}, number(all, "subscriptions"));
+        out_.add({{"kind", "feed"}}, number(all, "feeds"));
+        gauge("jetway_topic_failing_wants", "Filters that this router can't get from a source.",
+              number(all, "failingWants"));
+        counter("jetway_topic_refused_total", "Refused messages, subscriptions, feeds and wants.",
+                number(all, "refused"));
+        counter("jetway_topic_evicted_total", "Current values that didn't fit into limits.topics.",
+                number(all, "evicted"));
+        gauge("jetway_topic_memory_bytes", "Bytes kept for topics.", number(all, "memoryBytes"));
+        gauge("jetway_topic_memory_limit_bytes", "The setting limits.topics.",
+              number(all, "memoryLimitBytes"));
     }
 
     void spans() {

@@ -422,6 +422,7 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
     const Drains::Drain* drain = router.drains.all();
     answer["drained"] = drain != nullptr && !drain->ending;
     answer["stopping"] = router.gossip.find(router.options.machine)->catalog->stopping;
+    answer["topics"] = topic_totals_json(router);
     answer["ephemeralLinks"] = ephemeral_links_json(router);
     answer["startedDrained"] = drain != nullptr && drain->is_restored;
     answer["drainedPrograms"] = router.services.drained_programs();
@@ -532,6 +533,7 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
     answer["severalPrimaries"] = several_primaries_json(router);
     answer["withoutPrimary"] = without_primary_json(router);
     answer["workerPools"] = pools_json(router);
+    answer["topics"] = topic_totals_json(router);
     answer["missedEvents"] = router.forwarder.counters().missed_events;
     answer["discarded"] = router.forwarder.counters().discarded;
     const tracing::SpanQueue::Counters& spans = router.calls.tracer().queue().counters();

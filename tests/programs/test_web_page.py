@@ -12,6 +12,8 @@ from tests.fixtures.meshes.numbered_mesh import Wire
 from tests.fixtures.meshes.square import LONG, SLOW, TestCase, time_limit, until
 from tests.fixtures.programs.browser import WHY_NOT, Browser
 
+from jetway.blocking import Client  # isort: skip
+
 #   a - b - c - d      A triangle with a tail. The page is that of a.
 #    \_____/
 LINKS = [("a", "b"), ("a", "c"), ("b", "c"), ("d", "c")]
@@ -199,6 +201,19 @@ class WebPage(TestCase):
             "document.querySelector('[data-key=Workers] table').getBoundingClientRect().right"), 360)
         may_finish.set()
         self.says("Jobs waiting0Oldest waiting–Busy slots0 of 1", "[data-key=Queue]")
+
+    def test_topics_are_shown_and_their_filters_are_text(self):
+        viewer, camera = (self.world.stack.enter_context(Client(str(self.routers[name].socket))) for name in "ad")
+        subscription = viewer.subscribe(f"video/{HOSTILE}", latest=True)
+        camera.publish(f"video/{HOSTILE}", 1)
+        subscription.get(30 * SLOW)
+        self.go("topics")
+        self.says(f"video/{HOSTILE}", '[data-key="Subscribers at a"]')
+        self.says(f"video/{HOSTILE}", '[data-key="Wanted from other machines"]')
+        self.assertEqual(self.browser.all("main :is(script, img)"), [])
+        self.shows('a[href="#/topics?at=d"]')
+        self.go("topics?at=d&name=video")
+        self.says("feed to c")
 
     def test_a_pool_without_a_worker_is_shown(self):
         self.routers["a"].ask("policy", service="idle", policy="pool wait=10m")

@@ -26,6 +26,7 @@ interface LinkReport {
 }
 
 interface Statistics {
+  topics?: TopicQueue & { published: number; received: number; subscriptions: number; evicted: number; memoryBytes: number };
   machineId: string;
   incarnation: number;
   version: string;
@@ -102,6 +103,14 @@ interface WorkerReport {
   lastSuccessMs?: number;
 }
 
+interface TopicQueue {
+  sent: number;
+  replaced: number;
+  dropped: number;
+  waiting: number;
+  oldestWaitingMs: number;
+}
+
 interface Finding {
   severity: string;
   machineId: string;
@@ -115,6 +124,13 @@ interface Finding {
 interface Answers {
   pools: { pools: PoolReport[]; workers: WorkerReport[]; agent?: { host?: string } };
   statistics: Statistics;
+  topics: {
+    machineId: string;
+    publishers: { name: string; machineId: string; clients?: number; keys?: number; messages?: number }[];
+    subscribers: (TopicQueue & { filter: string; mode: string; kind: string; name: string })[];
+    wants: { filter: string; mode: string; source: string; via: string; problem: string }[];
+    omitted: number;
+  };
   explain: Explanation;
   services: { services: Instance[] };
   events: { events: RouterEvent[]; next: number };

@@ -15,6 +15,7 @@ import { Poller } from "./poller.js";
 import { Pools } from "./pools.js";
 import { pathView, routesView } from "./routing_views.js";
 import { servicesView, serviceView } from "./service_views.js";
+import { topicsView } from "./topic_views.js";
 import { note, unknown } from "./widgets.js";
 
 const VIEWS = new Map([
@@ -23,12 +24,13 @@ const VIEWS = new Map([
   ["link", { show: linkView, tab: "Mesh" }],
   ["services", { show: servicesView, tab: "Services" }],
   ["service", { show: serviceView, tab: "Services" }],
+  ["topics", { show: topicsView, tab: "Topics" }],
   ["routes", { show: routesView, tab: "Routes" }],
   ["path", { show: pathView, tab: "Path" }],
   ["doctor", { show: doctorView, tab: "Doctor" }],
   ["events", { show: eventsView, tab: "Events" }],
 ]);
-const TABS = ["", "services", "routes", "path", "doctor", "events"];
+const TABS = ["", "services", "topics", "routes", "path", "doctor", "events"];
 const ZOOM_KEYS = new Map([
   ["+", 1.5],
   ["=", 1.5],

@@ -1,0 +1,18 @@
+// What `topics` prints, and what `doctor` finds, in a router's answer to `topics`.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "faces/console/doctor.h"
+
+namespace jetway::console {
+
+std::string topics_text(const envelope::Json& answer, bool colour);
+
+// Tells from a router's `status` whether `doctor` needs its `topics`. An older router is not asked.
+bool may_have_topic_troubles(const envelope::Json& status);
+// Reports recent drops and evictions, and wants that keep failing. Replaced values are normal.
+void find_topic_troubles(const RouterAnswers& router, std::vector<Finding>& found);
+
+}  // namespace jetway::console

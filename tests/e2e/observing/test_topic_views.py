@@ -1,0 +1,88 @@
+"""`jetway topics`, and topics in `doctor`, the admin API and the metrics: docs/debugging.md."""
+
+import json
+import unittest
+import urllib.request
+
+from tests.fixtures.harness import SLOW, TestCase, ask_json, free_addresses, run_jetway, until
+
+from jetway.blocking import Client  # isort: skip
+
+
+class TopicViews(TestCase):
+    def start(self, **limits):
+        (host, ports), = free_addresses(1, 2)
+        listen, self.admin = (f"{host}:{port}" for port in ports)
+        machines = {"hub": {"listen": listen, "admin": {"listen": [self.admin]}, "limits": limits},
+                    "cam": {"terminals": [{"name": "to-hub", "type": "network", "address": listen}]}}
+        file = self.world.write("deployment.yml", json.dumps({"machines": machines}))
+        self.hub, self.cam = self.world.routers(file, machines)
+
+    def client(self, router):
+        return self.world.stack.enter_context(Client(str(router.socket), timeout=30 * SLOW))
+
+    def output(self, *words, **how):
+        done = run_jetway(*words, socket=self.hub.socket, **how)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout
+
+    def get(self, path):
+        with urllib.request.urlopen(f"http://{self.admin}/{path}", timeout=10 * SLOW) as answer:
+            return answer.read().decode()
+
+    def findings(self):
+        return [row["what"] for row in json.loads(self.get("api/v1/doctor"))["findings"]
+                if row["look"].startswith("jetway topics")]
+
+    def publish(self, topics, size=1000):
+        client = self.client(self.hub)
+        for topic in topics:
+            client.publish(topic, bytes(size))
+        client.flush()
+
+    def test_a_topic_is_followed_from_its_subscriber_to_its_source(self):
+        self.start()
+        self.assertIn("no publishers", self.output("topics"))
+        subscription = self.client(self.hub).subscribe("video/*")
+        self.client(self.cam).publish("video/door", 1)
+        subscription.get(30 * SLOW)
+        for text in (self.output("topics", "video"), self.output("debug", stdin="topics\n")):
+            self.assertRegex(text, r"\nvideo +cam +- +- +- +-\n")
+            self.assertRegex(text, r"\nvideo/\* +all +client-\d+ +1 +0 +0 +0 +-\n")
+            self.assertRegex(text, r"\nvideo/\* +all +cam +cam +no +-\n")
+        self.assertRegex(self.output("topics", "--at", "cam"), r"(?s)\nvideo +cam +1 +1 +1 .*feed to hub +1 ")
+        self.assertNotIn("video", self.output("topics", "vid"))
+        self.assertEqual(json.loads(self.get("api/v1/topics?at=cam"))["publishers"],
+                         ask_json("topics", socket=self.cam.socket)["publishers"])
+        self.assertIn("\njetway_topic_received_total 1\n", self.get("metrics"))
+        self.assertNotRegex(self.get("metrics"), r"jetway_topic.*video")
+
+    def test_doctor_names_a_subscriber_that_drops_but_not_one_that_skips_values(self):
+        self.start(queue="64KiB")
+        with self.client(self.hub).subscribe("video/*", latest=True), self.client(self.hub).subscribe("video/door"):
+            self.publish(["video/door"] * 1000)
+            recorder, viewer = self.hub.ask("topics")["subscribers"]
+            self.assertEqual((viewer["replaced"], viewer["dropped"], viewer["waiting"]), (999, 0, 1))
+            self.assertEqual(recorder["sent"] + recorder["dropped"] + recorder["waiting"], 1000)
+            finding, = self.findings()
+            self.assertIn(f"{recorder['name']} is too slow for video/door, and has lost {recorder['dropped']} ", finding)
+            self.assertIn(f'deliveries_total{{outcome="dropped"}} {recorder["dropped"]}\n', self.get("metrics"))
+
+    def test_doctor_reports_evictions(self):
+        self.start(topics="64KiB")
+        self.publish(f"state/{key}" for key in range(200))
+        finding, = until(self.findings, what="a finding")
+        self.assertRegex(finding, r"evicted \d+ current values .* limits.topics above 64")
+
+    def test_a_long_list_is_cut_and_a_name_finds_the_rest(self):
+        self.start()
+        clients = [self.client(self.hub) for _ in range(11)]
+        for number in range(1001):
+            self.addCleanup(clients[number % 11].subscribe(f"name{number}").close)
+        self.assertIn("1 more row not shown", self.output("topics"))
+        answer = self.hub.ask("topics", name="name1000")
+        self.assertEqual((len(answer["subscribers"]), answer["omitted"]), (1, 0))
+
+
+if __name__ == "__main__":
+    unittest.main()

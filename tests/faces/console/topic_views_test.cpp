@@ -1,0 +1,62 @@
+#include "faces/console/topic_views.h"
+
+#include <doctest/doctest.h>
+
+#include "router/control/control_requests.h"
+#include "tests/faces/console/desk.h"
+
+namespace jetway::console::topic_views {
+
+namespace {
+
+std::vector<Finding> findings_in(const char* topics) {
+    return examine({{.machine = "hub", .topics = envelope::Json::parse(topics)}});
+}
+
+}  // namespace
+
+TEST_SUITE("console.topic_views") {
+    TEST_CASE("a router that doesn't know the request is called too old") {
+        tests::Desk desk([](const Request& request) {
+            return base::Result<envelope::Json>(router::no_such_request(request.name));
+        });
+        CHECK(desk.type("topics\n").find("too old for topics") != std::string::npos);
+    }
+
+    TEST_CASE("replaced values, old losses and a short problem are no findings") {
+        CHECK(findings_in(R"({"totals": {"evicted": 3, "lastEvictionMs": 300001},
+            "subscribers": [{"replaced": 900, "lastDropMs": null},
+                            {"dropped": 5, "lastDropMs": 300001}],
+            "wants": [{"problem": "no-route: gone", "problemMs": 14999},
+                      {"problem": "", "problemMs": null}]})")
+                  .empty());
+    }
+
+    TEST_CASE("doctor names a feed that has just dropped") {
+        const auto found = findings_in(R"({"subscribers": [
+            {"kind": "feed", "name": "far", "filter": "video", "dropped": 5, "lastDropMs": 0}]})");
+        REQUIRE(found.size() == 1);
+        CHECK(found[0].what.starts_with("feed to far is too slow for video, and has lost 5 "));
+        CHECK(found[0].look == "jetway topics --at hub");
+    }
+
+    TEST_CASE("a lasting problem is a finding, and --ignore-denied covers only a refusal") {
+        const auto found = findings_in(R"({"wants": [
+            {"filter": "a/*", "source": "cam", "problem": "overloaded: full", "problemMs": 15000},
+            {"filter": "b", "source": "cam", "problem": "forbidden: no", "problemMs": 15000}]})");
+        REQUIRE(found.size() == 2);
+        CHECK(found[0].what ==
+              "its subscribers have not got a/* from cam for 15 s: overloaded: full");
+        CHECK_FALSE(found[0].is_denied_call);
+        CHECK(found[1].is_denied_call);
+    }
+
+    TEST_CASE("doctor asks neither an old router nor a healthy one for its topics") {
+        using envelope::Json;
+        CHECK_FALSE(may_have_topic_troubles(Json::parse(R"({"version": "0.4.0"})")));
+        CHECK_FALSE(may_have_topic_troubles(Json::parse(R"({"topics": {"replaced": 7}})")));
+        CHECK(may_have_topic_troubles(Json::parse(R"({"topics": {"failingWants": 1}})")));
+    }
+}
+
+}  // namespace jetway::console::topic_views
