@@ -225,7 +225,7 @@ class WebPage(TestCase):
         self.says("Jobs waiting0", "[data-key=Queue]")
 
     def test_the_keyboard_and_the_mouse_select_in_the_graph(self):
-        self.browser.press(*["Tab"] * 8)
+        self.browser.press(*["Tab"] * 9)
         self.assertEqual(self.browser.all(":focus", "data-machine"), ["a"])
         reached = set()
         for key in ("ArrowLeft", "ArrowUp", "ArrowRight", "ArrowDown") * 2:

@@ -65,7 +65,8 @@ class TopicViews(TestCase):
             self.assertEqual((viewer["replaced"], viewer["dropped"], viewer["waiting"]), (999, 0, 1))
             self.assertEqual(recorder["sent"] + recorder["dropped"] + recorder["waiting"], 1000)
             finding, = self.findings()
-            self.assertIn(f"{recorder['name']} is too slow for video/door, and has lost {recorder['dropped']} ", finding)
+            self.assertIn(f"{recorder['name']} is too slow for video/door, and has lost {recorder['dropped']} ",
+                          finding)
             self.assertIn(f'deliveries_total{{outcome="dropped"}} {recorder["dropped"]}\n', self.get("metrics"))
 
     def test_doctor_reports_evictions(self):
