@@ -105,7 +105,7 @@ std::set<Work> draw_works(const Plan& plan, base::Random& random) {
     const bool has_scarce_fault =
         std::ranges::any_of(scarce_faults, [&plan](Fault fault) { return plan.has(fault); });
     std::set<Work> works;
-    for (std::size_t i = 0; i < work_names.size(); ++i) {
+    for (std::size_t i = 0; i < static_cast<std::size_t>(Work::topics); ++i) {
         const auto work = static_cast<Work>(i);
         const bool is_long =
             work == Work::pool_jobs || work == Work::hairpins || work == Work::flows;
@@ -298,6 +298,15 @@ bool Plan::has_programs() const {
 
 bool Plan::has_mesh_file() const {
     return kind == Kind::joined || has(Work::applies) || has(Fault::restore);
+}
+
+void draw_topics(Plan& plan, base::Random& random) {
+    const bool has_scarce_fault =
+        std::ranges::any_of(scarce_faults, [&plan](Fault fault) { return plan.has(fault); });
+    if (!plan.has_thin_lines && random.below(3) < (has_scarce_fault ? 2U : 1U)) {
+        plan.works.insert(Work::topics);
+        plan.what = describe(plan);
+    }
 }
 
 services::Policy any_policy(base::Random& random) {

@@ -23,7 +23,8 @@ inline const std::string collector = "collect";
 inline const std::string open_flow = "sink";
 inline const std::string protected_flow = "safe";
 inline const std::string open_stream = "pipe";
-inline const std::string protected_stream = "vault";
+inline const std::string protected_stream = "vault";  // also a topic
+inline const std::string open_topic = "sensor";
 }  // namespace service_name
 
 // The policy of the programs' pool.
@@ -65,6 +66,9 @@ struct Plan : Network {
 // workloads.
 Plan draw_plan(base::Random& random, std::size_t least, std::size_t most,
                std::optional<Network::Kind> kind, const std::set<Work>& works);
+
+// Adds topics to a third of the plans. It takes its own `random`, so nothing else of a seed changes.
+void draw_topics(Plan& plan, base::Random& random);
 
 services::Policy any_policy(base::Random& random);
 

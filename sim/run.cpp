@@ -7,6 +7,7 @@
 #include "sim/workloads/message_load.h"
 #include "sim/workloads/pipeline.h"
 #include "sim/workloads/servers.h"
+#include "sim/workloads/topic_load.h"
 
 namespace jetway::sim {
 
@@ -20,8 +21,11 @@ constexpr base::Duration calm_time = seconds(3);
 constexpr std::uint64_t quiet_seconds_max = 150;  // an idle stream asks once a minute
 constexpr std::size_t quiet_machines_max = 6;     // the pings of more take too long to simulate
 
-Plan plan_for(base::Random& random, const RunOptions& options) {
+Plan plan_for(base::Random& random, base::Random& topic_random, const RunOptions& options) {
     Plan plan = draw_plan(random, options.least_machines, options.most_machines, options.network, options.works);
+    if (options.draws_topics && options.works.empty()) {
+        draw_topics(plan, topic_random);
+    }
     plan.options.takes_shortcuts = options.takes_shortcuts;
     if (options.is_tracing) {
         plan.options.tracing = {"http://collector", tracing::million / 5};
@@ -59,7 +63,8 @@ class Run {
 public:
     Run(std::uint64_t seed, const RunOptions& options)
         : random_(seed),
-          plan_(plan_for(random_, options)),
+          topic_random_(~seed),
+          plan_(plan_for(random_, topic_random_, options)),
           world_(plan_.topology, plan_.options, random_.next()),
           judge_(plan_, world_, timeline_, paths_, options.without),
           checker_({.loops = !(plan_.corrupts_bytes() && judge_.grants(Exemption::corrupted_bytes)),
@@ -126,6 +131,10 @@ private:
         add(calls_, plan_.has_programs(), *streams_);
         add(servers_, plan_.has(Work::servers));
         add(applies_, plan_.has_mesh_file());
+        if (plan_.has(Work::topics)) {
+            topics_ = std::make_unique<TopicLoad>(stage_, topic_random_.next());
+            workloads_.push_back(topics_.get());
+        }
         add(flows_, plan_.has(Work::flows));
     }
 
@@ -295,6 +304,7 @@ private:
     }
 
     base::Random random_;
+    base::Random topic_random_;
     Plan plan_;
     World world_;
     Timeline timeline_;
@@ -308,6 +318,7 @@ private:
     std::unique_ptr<CallLoad> calls_;
     std::unique_ptr<Servers> servers_;
     std::unique_ptr<Applies> applies_;
+    std::unique_ptr<TopicLoad> topics_;
     std::unique_ptr<FlowLoad> flows_;
     std::vector<Workload*> workloads_;
     Recovery recovery_{stage_, workloads_};

@@ -29,6 +29,7 @@ struct RunOptions {
     std::optional<Network::Kind> network{};  // any kind by default
     std::set<Work> works{};                  // drawn at random if it is empty
     std::set<Exemption> without{};           // these are turned off
+    bool draws_topics = true;                // off for seeds that were chosen without topics
 };
 
 // The figures of one run, or their sums.

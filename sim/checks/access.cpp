@@ -3,6 +3,7 @@
 #include "envelope/address.h"
 #include "router/streams/message.h"
 #include "sim/workloads/stream_programs.h"
+#include "sim/world/topic_client.h"
 
 namespace jetway::sim {
 
@@ -86,6 +87,9 @@ std::string Access::wrong_on_link(const envelope::Frame& frame, const Ledger& le
         if (request ? request->service != "router" && is_secret(request->service, message.machine)
                     : StreamProgram::looks_secret(message.bytes)) {
             what = "a stream of " + std::string(message.machine);
+        } else if (base::as_text(message.bytes).find(TopicClient::secret_mark) !=
+                   std::string_view::npos) {
+            what = "a topic's message from " + std::string(message.machine);
         }
     } else if (envelope::EnvelopeView view; frame.kind == envelope::Kind::envelope &&
                                             envelope::read_envelope(frame.body, view) == nullptr &&

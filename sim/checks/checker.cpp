@@ -151,6 +151,9 @@ void Checker::check_bounds(const World& world, HostId id) {
     if (router.forwarder().flow().waiting_bytes() > options.terminal.held + (1U << 20U)) {
         violate(world, world.host(id).name + ": more than limits.held waits");
     }
+    if (router.topics().memory() > options.topic_memory) {
+        violate(world, world.host(id).name + ": topics take more than limits.topics");
+    }
     router.neighbours().for_each([&](const router::Neighbour& neighbour) {
         if (neighbour.kept_bytes() > options.terminal.unacknowledged + options.terminal.max_frame) {
             violate(world, world.host(id).name + " keeps too much for " + neighbour.machine);

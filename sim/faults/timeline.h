@@ -25,10 +25,11 @@ enum class Work : std::uint8_t {
     byte_streams,    // between programs that check every byte
     servers,         // they register with a lease and fall ill, and callers connect to them
     applies,         // new versions of mesh.yml, and forged and replayed ones
+    topics,          // publishers and subscribers; the last one, because it is drawn apart
 };
-inline constexpr std::array<std::string_view, 10> work_names = {
-    "messages", "flows",          "requests",     "hairpins", "pool-jobs",
-    "events",   "streamed-calls", "byte-streams", "servers",  "applies"};
+inline constexpr std::array<std::string_view, 11> work_names = {
+    "messages",       "flows",        "requests", "hairpins", "pool-jobs", "events",
+    "streamed-calls", "byte-streams", "servers",  "applies",  "topics"};
 
 enum class Fault : std::uint8_t {
     cut,           // a link fails, and its connections break

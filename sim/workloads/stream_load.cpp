@@ -186,7 +186,8 @@ bool StreamLoad::are_over() const {
         const router::Router* router = world_.host(host).router.get();
         const auto is_of_program = [router](const streams::Streams::View& stream) {
             const router::StreamUse* use = router->stream_ends().use_of(stream.id);
-            return use == nullptr || use->purpose != router::StreamUse::Purpose::router;
+            return use == nullptr ? !is_feed(stream)
+                                  : use->purpose != router::StreamUse::Purpose::router;
         };
         if (router != nullptr && std::ranges::any_of(router->stream_ends().list(), is_of_program)) {
             return false;

@@ -51,6 +51,10 @@ struct Stage {
     std::uint64_t returned() const;
 };
 
+inline bool is_feed(const streams::Streams::View& stream) {
+    return stream.label != nullptr && stream.label->owner == "topics";
+}
+
 // A time in which workloads begin new calls. It begins now.
 struct Period {
     base::Instant until;

@@ -3,6 +3,7 @@
 
 #include "envelope/cursor.h"
 #include "jetway/detail/frame.h"
+#include "jetway/detail/topics.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/targets.h"
 
@@ -93,9 +94,26 @@ void check_frames(base::ByteView bytes) {
     ensure(reframe(whole.first, bytes.size()).first == whole.first, "frames survive a round trip");
 }
 
+void check_topic_frame(base::ByteView bytes) {
+    detail::Topics topics([](const JetwayError&) {});
+    topics.opened(true, 1U << 20U, {});
+    topics.publish("t/a", "1");
+    const std::uint32_t id = topics.subscribe("t/**", {.latest = true}, {});
+    try {
+        topics.received(Bytes(bytes.begin(), bytes.end()));
+        while (const auto message = topics.next(id)) {
+            ensure(base::as_text(bytes).find(message->data) != std::string_view::npos,
+                   "a message's data is a part of its frame");
+        }
+    } catch (const JetwayError&) {
+        return;
+    }
+}
+
 }  // namespace
 
 void client_codec(base::ByteView bytes) {
+    check_topic_frame(bytes);
     check_skip(bytes);
     check_frames(bytes);
     const auto opened = unless_refused(

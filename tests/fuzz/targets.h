@@ -39,6 +39,8 @@ void enrollment(base::ByteView bytes);
 void mesh_file(base::ByteView bytes);
 void proxy_session(base::ByteView bytes);
 void job_notes(base::ByteView bytes);
+void topic_frames(base::ByteView bytes);
+void topic_feeds(base::ByteView bytes);
 
 struct Target {
     std::string_view name;  // also the name of its folder in the corpus
@@ -75,6 +77,8 @@ inline constexpr std::array targets = {
     Target{"mesh_file", mesh_file},
     Target{"proxy_session", proxy_session},
     Target{"job_notes", job_notes},
+    Target{"topic_frames", topic_frames},
+    Target{"topic_feeds", topic_feeds},
 };
 
 }  // namespace jetway::fuzz

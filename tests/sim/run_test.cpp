@@ -98,7 +98,7 @@ TEST_SUITE("sim.run") {
             {7'014'736, "a full uplink delays a job until its grant has expired"}};
         for (const auto& meeting : meetings) {
             INFO(meeting.second);
-            CHECK(run(meeting.first, {}).violation == "");
+            CHECK(run(meeting.first, {.draws_topics = false}).violation == "");
         }
     }
 }

@@ -13,7 +13,8 @@ namespace jetway::sim::testing {
 // The first violation that contains `words`, in runs with the seeds up to `seeds`. Empty if there is
 // none. The search begins at `likely_seed`: if a test becomes slow, give it the seed that it prints.
 inline std::string first_violation(std::uint64_t seeds, const std::string& words,
-                                   const RunOptions& options = {}, std::uint64_t likely_seed = 1) {
+                                   RunOptions options = {}, std::uint64_t likely_seed = 1) {
+    options.draws_topics = false;
     for (std::uint64_t tried = 0; tried < seeds; ++tried) {
         const std::uint64_t seed = (likely_seed - 1 + tried) % seeds + 1;
         const Outcome outcome = run(seed, options);
