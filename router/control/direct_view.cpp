@@ -15,6 +15,7 @@ Json direct_links_json(const RouterState& router) {
     }
     for (const auto& [link, phase] : router.direct_paths->links().all()) {
         const terminal::Terminal& terminal = router.connections.find(link.terminal)->terminal;
+        const DirectStreams::Bytes bytes = router.direct_paths->streams().bytes_of(link);
         rows.push_back(
             {{"machineId", link.machine},
              {"terminal", link.name},
@@ -23,8 +24,9 @@ Json direct_links_json(const RouterState& router) {
              {"ageMs", base::to_microseconds(router.now - link.since) / 1000},
              {"lastHeardMs", base::to_microseconds(router.now - terminal.last_heard()) / 1000},
              {"roundTripMicroseconds", round_trip_json(terminal.round_trip())},
-             {"bytesIn", terminal.counters().bytes_in},
-             {"bytesOut", terminal.counters().bytes_out},
+             {"bytesIn", bytes.in},
+             {"bytesOut", bytes.out},
+             {"secondConnection", link.stream_terminal != 0},
              {"lastPath", router.direct_paths->is_last_path(link.machine)}});
     }
     return rows;
@@ -39,7 +41,8 @@ Json direct_counters_json(const RouterState& router) {
             {"up", counters.up},
             {"broken", counters.broken},
             {"refusedAddresses", counters.rendezvous.refused_addresses},
-            {"limitedDials", counters.rendezvous.limited_dials}};
+            {"limitedDials", counters.rendezvous.limited_dials},
+            {"failedSecondConnections", counters.failed_second_connections}};
 }
 
 Json path_json(const RouterState& router, const MachineEntry* machine) {

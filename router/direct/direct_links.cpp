@@ -41,6 +41,11 @@ bool has_transfer(const Neighbour& direct, const Neighbour* tunnel) {
              (tunnel->fair_queue.envelopes() > 0 && tunnel->kept_bytes() > 0)));
 }
 
+std::uint64_t stream_bytes(const Traffic& traffic, std::string_view machine) {
+    const Traffic::Link* counts = traffic.find_link(machine);
+    return counts != nullptr ? counts->streams.sent.bytes + counts->streams.delivered.bytes : 0;
+}
+
 }  // namespace
 
 std::string_view phase_name(DirectLinks::Phase phase) {
@@ -193,6 +198,8 @@ void DirectLinks::on_frame(Connection& connection, base::ByteView body, base::In
             link.marker_at = std::min(link.marker_at, now + direct_measure_interval);
         }
         link.review_at = now;
+    } else if (link.phase != Phase::retiring) {
+        streams_.on_notice(*neighbour, *notice);
     }
 }
 
@@ -222,10 +229,13 @@ void DirectLinks::review(Connection& connection, base::Instant now) {
         return;
     }
     Link& link = links_.at(neighbour->machine);
-    peering_.measure(*neighbour, connection, now);
     const terminal::RoundTrip& round_trip = connection.terminal.round_trip();
-    if (std::exchange(link.samples, round_trip.samples()) != round_trip.samples()) {
+    if (connection.round_trips_seen != round_trip.samples()) {
         link.race.on_direct(round_trip.last());
+    }
+    peering_.measure(*neighbour, connection, now);
+    if (streams_.owns(connection)) {
+        return streams_.review(*neighbour, connection);
     }
     if (link.phase == Phase::measuring || connection.terminal.silent() || neighbour->is_suspect) {
         link.review_at = now;
@@ -234,7 +244,7 @@ void DirectLinks::review(Connection& connection, base::Instant now) {
 
 bool DirectLinks::outlasts_silence(const Connection& connection, base::Instant now) {
     Neighbour* neighbour = peering_.neighbours().find(connection.neighbour);
-    if (neighbour == nullptr || !connection.terminal.silent()) {
+    if (neighbour == nullptr || !connection.terminal.silent() || streams_.owns(connection)) {
         return false;
     }
     Link& link = links_.at(neighbour->machine);
@@ -265,12 +275,20 @@ void DirectLinks::check(std::string_view machine, base::Instant now) {
 void DirectLinks::note_use(std::string_view machine, base::Instant now) {
     if (const auto found = links_.find(machine); found != links_.end()) {
         found->second.used_at = now;
+        const Neighbour& link = *peering_.neighbours().find(found->second.id);
+        if (link.streams && !link.is_suspect && found->second.phase != Phase::retiring) {
+            streams_.want(link);
+        }
     }
 }
 
 // --- The phases
 
 void DirectLinks::on_deadline(base::Instant now) {
+    if (links_.empty()) {
+        return;
+    }
+    streams_.turn();
     std::vector<std::string> due;
     for (const auto& [machine, link] : links_) {
         if (link.review_at <= now) {
@@ -283,7 +301,7 @@ void DirectLinks::on_deadline(base::Instant now) {
 }
 
 base::Instant DirectLinks::next_deadline() const {
-    base::Instant next = base::never;
+    base::Instant next = links_.empty() ? base::never : streams_.rendezvous().next_deadline();
     for (const auto& [machine, link] : links_) {
         next = std::min(next, link.review_at);
     }
@@ -299,6 +317,10 @@ void DirectLinks::review(const std::string& machine, base::Instant now) {
     Neighbour& neighbour = *peering_.neighbours().find(link.id);
     Connection& connection = *of_.connections.find(neighbour.terminal);
     const bool is_silent = connection.terminal.silent();
+    if (is_silent && streams_.excuses_silence(neighbour)) {
+        link.review_at = now + direct_measure_interval;
+        return;
+    }
     if (link.phase == Phase::suspended && !is_silent) {
         link.phase = Phase::in_use;
         link.routed_at = now;
@@ -333,7 +355,7 @@ void DirectLinks::review(const std::string& machine, base::Instant now) {
     } else if (link.phase == Phase::switching) {
         go_on_switching(link, neighbour, connection, now);
     } else {
-        watch(link, neighbour, connection, now);
+        watch(link, neighbour, now);
     }
 }
 
@@ -410,8 +432,7 @@ void DirectLinks::go_on_switching(Link& link, Neighbour& neighbour, Connection& 
     }
 }
 
-void DirectLinks::watch(Link& link, const Neighbour& neighbour, const Connection& connection,
-                        base::Instant now) {
+void DirectLinks::watch(Link& link, const Neighbour& neighbour, base::Instant now) {
     const std::string& machine = neighbour.machine;
     const std::uint64_t carried =
         neighbour.forwarded + neighbour.envelopes_in + neighbour.reassembly.bytes();
@@ -434,13 +455,16 @@ void DirectLinks::watch(Link& link, const Neighbour& neighbour, const Connection
     }
     if (now - link.period_at >= race_period &&
         (link.race.has_probed() || !link.race.direct() || link.race.is_direct_ahead(false, now))) {
-        const terminal::Counters& counters = connection.terminal.counters();
-        const std::uint64_t bytes = counters.bytes_in + counters.bytes_out;
+        const DirectStreams::Bytes both = streams_.bytes_of(neighbour);
+        const std::uint64_t bytes = both.in + both.out;
         const bool is_loaded =
             bytes - std::exchange(link.period_bytes, bytes) > loaded_period_bytes;
-        // A large envelope makes the link look slow.
-        const bool is_busy = neighbour.fair_queue.envelopes() > 0 ||
-                             has_transfer(neighbour, peering_.neighbours().tunnel_to(machine));
+        const std::uint64_t streamed = stream_bytes(of_.traffic, machine);
+        // A large envelope makes the link look slow, and so do streams.
+        const bool is_busy =
+            streamed - std::exchange(link.period_stream_bytes, streamed) > loaded_period_bytes ||
+            neighbour.fair_queue.envelopes() > 0 ||
+            has_transfer(neighbour, peering_.neighbours().tunnel_to(machine));
         const bool has_lost =
             !is_busy && link.race.direct() && !link.race.is_direct_ahead(is_loaded, now);
         link.lost_periods = has_lost ? link.lost_periods + 1 : 0;
@@ -491,6 +515,9 @@ void DirectLinks::retire(const std::string& machine, Ending ending, const std::s
 }
 
 void DirectLinks::on_ended(const Connection& connection) {
+    if (streams_.owns(connection)) {
+        return streams_.on_ended(connection);
+    }
     greeting_.erase(connection.terminal.id());
     Neighbour* neighbour = peering_.neighbours().find(connection.neighbour);
     if (neighbour == nullptr) {

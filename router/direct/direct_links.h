@@ -17,8 +17,8 @@
 //
 // Promises: both switches lose, repeat and reorder nothing. When the link breaks, its unacknowledged
 // envelopes take the routed path as possible duplicates.
-// Left to others: finding a connection (Rendezvous), who may have a link (DirectPaths), and its
-// routes (LastPaths).
+// Left to others: finding a connection (Rendezvous), who may have a link (DirectPaths), its
+// routes (LastPaths), and its second connection (DirectStreams).
 #pragma once
 
 #include <map>
@@ -26,6 +26,7 @@
 #include <vector>
 
 #include "gossip/gossip.h"
+#include "router/direct/direct_streams.h"
 #include "router/direct/last_paths.h"
 #include "router/direct/path_race.h"
 #include "router/direct/rendezvous.h"
@@ -58,11 +59,12 @@ public:
 
     // All of these must outlive this object.
     DirectLinks(Peering::Shared shared, Peering& peering, const gossip::Gossip& gossip,
-                LastPaths& last_paths, Listener& listener)
+                LastPaths& last_paths, DirectStreams& streams, Listener& listener)
         : of_(shared),
           peering_(peering),
           gossip_(gossip),
           last_paths_(last_paths),
+          streams_(streams),
           listener_(listener) {}
 
     // A dial has succeeded. Returns 0 if the connection isn't wanted. The leader says HELLO on one
@@ -115,9 +117,9 @@ private:
         base::Instant route_probe_at{};
         bool has_route_answered = false;
         PathRace race{};
-        std::uint64_t samples = 0;
         base::Instant period_at{};
         std::uint64_t period_bytes = 0;
+        std::uint64_t period_stream_bytes = 0;
         int lost_periods = 0;
 
         std::uint64_t marker = 0;  // it tells this link from earlier ones
@@ -140,8 +142,7 @@ private:
     void measure(Link& link, Neighbour& neighbour, Connection& connection, base::Instant now);
     void go_on_switching(Link& link, Neighbour& neighbour, Connection& connection,
                          base::Instant now);
-    void watch(Link& link, const Neighbour& neighbour, const Connection& connection,
-               base::Instant now);
+    void watch(Link& link, const Neighbour& neighbour, base::Instant now);
     void send_frame(Connection& connection, const envelope::DirectNotice& notice,
                     base::Instant now);
 
@@ -149,6 +150,7 @@ private:
     Peering& peering_;
     const gossip::Gossip& gossip_;
     LastPaths& last_paths_;
+    DirectStreams& streams_;
     Listener& listener_;
     std::map<std::string, Link, std::less<>> links_;
     std::map<TerminalId, std::string> greeting_;  // we have dialled, and wait for their HELLO

@@ -19,7 +19,10 @@ DirectPaths::DirectPaths(Parts parts, base::Random random)
     : of_(std::move(parts)),
       rendezvous_(of_.shared.options.machine, random),
       last_paths_(of_.gossip, of_.peering.neighbours(), of_.on_gossip),
-      links_(of_.shared, of_.peering, of_.gossip, last_paths_, *this) {}
+      streams_({of_.shared, of_.peering, of_.now, of_.close,
+                std::bind_front(&DirectPaths::resend_streams, this)},
+               rendezvous_.for_streams()),
+      links_(of_.shared, of_.peering, of_.gossip, last_paths_, streams_, *this) {}
 
 void DirectPaths::set_own(OwnAddresses own) {
     if (own.offered != rendezvous_.own().offered) {
@@ -27,6 +30,7 @@ void DirectPaths::set_own(OwnAddresses own) {
         of_.table.clear_measured_distances();
         survey_at_ = of_.now;
     }
+    streams_.rendezvous().set_own(own);
     rendezvous_.set_own(std::move(own));
 }
 
@@ -107,6 +111,9 @@ void DirectPaths::on_notice(const std::string& machine, const DirectNotice& noti
 }
 
 TerminalId DirectPaths::on_connected(const DirectDial& dial, Arrival arrival) {
+    if (dial.for_streams) {
+        return is_stopped_ ? 0 : streams_.on_connected(dial.machine, std::move(arrival));
+    }
     return why_not(dial.machine) || why_full(dial.machine)
                ? 0
                : links_.on_connected(dial.machine, std::move(arrival), of_.now);
@@ -114,6 +121,9 @@ TerminalId DirectPaths::on_connected(const DirectDial& dial, Arrival arrival) {
 
 void DirectPaths::on_hello(Connection& connection, const envelope::Hello& hello) {
     connection.kind = LinkKind::direct;
+    if (streams_.owns(connection)) {
+        return streams_.on_hello(connection, hello);
+    }
     Refused why = why_not(hello.machine_id);
     why = why ? why : why_full(hello.machine_id);
     if (why) {
@@ -277,6 +287,12 @@ void DirectPaths::on_silent(Neighbour& link) {
     }
 }
 
+void DirectPaths::resend_streams(const Neighbour& link) {
+    if (link.streams) {
+        of_.streams.on_way(link.machine, StreamForwarder::WayNews::changed);
+    }
+}
+
 void DirectPaths::on_down(Neighbour link, DirectLinks::Ending ending, const std::string& why) {
     broken_ += link.has_final_ack ? 0 : 1;
     of_.shared.reports.push_back(
@@ -293,10 +309,9 @@ void DirectPaths::on_down(Neighbour link, DirectLinks::Ending ending, const std:
     of_.table.set_direct(link.machine, {});
     of_.records.on_link_down(link.id);
     last_paths_.remove(link, of_.now);
-    if (link.streams) {
-        of_.streams.on_way(link.machine, StreamForwarder::WayNews::changed);
-    }
+    resend_streams(link);
     of_.forwarder.on_link_down(link, of_.refresh_table, of_.now);
+    streams_.on_link_down(link.machine);
 }
 
 DirectPaths::Path DirectPaths::path_to(const std::string& machine) const {

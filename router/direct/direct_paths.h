@@ -44,16 +44,17 @@ public:
     void set_own(OwnAddresses own);
     TerminalId on_connected(const DirectDial& dial, Arrival arrival);
     void on_dial_failed(const DirectDial& dial, const base::Error& why) {
-        rendezvous_.on_dial_failed(dial, why, of_.now);
+        rendezvous_of(dial).on_dial_failed(dial, why, of_.now);
     }
     void on_observed(const DirectDial& dial, const base::Result<Rendezvous::Observed>& observed) {
-        rendezvous_.on_observed(dial, observed, of_.now);
+        rendezvous_of(dial).on_observed(dial, observed, of_.now);
     }
 
     // For Router.
     void on_hello(Connection& connection, const envelope::Hello& hello);
     DirectLinks& links() { return links_; }
     const DirectLinks& links() const { return links_; }
+    const DirectStreams& streams() const { return streams_; }
     void on_machine_changed(const std::string& machine);
     void reconfigure();
     // Ends links in order, and makes no more. Last paths stay until stop().
@@ -79,16 +80,23 @@ public:
         Rendezvous::Counters rendezvous;
         std::uint64_t up = 0;      // links that came into use
         std::uint64_t broken = 0;  // links that didn't end in order
+        std::uint64_t failed_second_connections = 0;
     };
-    Counters counters() const { return {rendezvous_.counters(), up_, broken_}; }
+    Counters counters() const {
+        return {rendezvous_.counters(), up_, broken_, streams_.rendezvous().counters().failed};
+    }
 
 private:
+    Rendezvous& rendezvous_of(const DirectDial& dial) {
+        return dial.for_streams ? streams_.rendezvous() : rendezvous_;
+    }
     Refused why_not(const std::string& machine) const;
     Refused why_full(const std::string& machine);
     bool is_next_hop(const std::string& machine) const;
     void want(const std::string& machine);
     void on_notice(const std::string& machine, const envelope::DirectNotice& notice);
     void survey();
+    void resend_streams(const Neighbour& link);
 
     void close(Connection& connection, std::string_view code, std::string_view why) override {
         of_.close(connection, code, why);
@@ -104,6 +112,7 @@ private:
     Nearness nearness_;
     Rendezvous rendezvous_;
     LastPaths last_paths_;
+    DirectStreams streams_;
     DirectLinks links_;
     std::map<std::string, std::uint64_t> incarnations_;  // of the machines that we have tried
     base::Instant survey_at_ = base::never;

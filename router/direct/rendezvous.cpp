@@ -41,6 +41,12 @@ base::Duration wait_of(const DirectNotice& notice, base::Duration most) {
 
 }  // namespace
 
+Rendezvous Rendezvous::for_streams() {
+    Rendezvous second(self_, base::Random(base::Random(random_).next()));
+    second.parent_ = this;
+    return second;
+}
+
 void Rendezvous::set_own(OwnAddresses own) {
     if (own.offered != own_.offered || (own_.observers.empty() && !own.observers.empty())) {
         for (auto& [machine, peer] : peers_) {
@@ -300,7 +306,10 @@ void Rendezvous::dial_all(const std::string& machine, const DirectNotice& notice
 
 // The observers are ours: seeds, and members that this router has reached before.
 void Rendezvous::dial(DirectDial dial, base::Instant now) {
-    if (dial.kind != DirectDial::Kind::observe && !may_dial_directly(dial.address, own_)) {
+    if (parent_ != nullptr) {
+        dial.for_streams = true;
+        parent_->dial(std::move(dial), now);
+    } else if (dial.kind != DirectDial::Kind::observe && !may_dial_directly(dial.address, own_)) {
         ++counters_.refused_addresses;
     } else if (!dial_rate_.allow(dials_per_second, now)) {
         ++counters_.limited_dials;

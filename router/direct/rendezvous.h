@@ -39,6 +39,7 @@ struct DirectDial {
     std::string address;
     std::uint16_t from_port = 0;  // of a punch
     bool is_tls_client = true;    // both ends dial a punch, so the follower is its TLS server
+    bool for_streams = false;     // it is for the second connection of a link
 };
 
 class Rendezvous {
@@ -48,6 +49,9 @@ public:
     static constexpr base::Duration punch_timeout = std::chrono::milliseconds(1'500);
 
     Rendezvous(std::string self, base::Random random) : self_(std::move(self)), random_(random) {}
+    // Makes the Rendezvous for second connections. Its dials count towards this one's rate, and come
+    // from this one's take_dials(). So this one must outlive it.
+    Rendezvous for_streams();
 
     // New addresses end all pauses, because the machine has probably moved.
     void set_own(OwnAddresses own);
@@ -156,6 +160,7 @@ private:
 
     std::string self_;
     base::Random random_;
+    Rendezvous* parent_ = nullptr;  // see for_streams()
     OwnAddresses own_;
     std::map<std::string, Peer> peers_;
     RateLimit dial_rate_;

@@ -68,6 +68,22 @@ struct Office {
             from.send_to(world, to, padding);
         }
     }
+    // Tells a router that streams use its direct link. Returns the second connection, or 0.
+    TerminalId use_streams(sim::HostId id, const std::string& machine) {
+        router(id).direct_paths(world.now()).links().note_use(machine, world.now());
+        world.turn(id);
+        pass(seconds(2));
+        const Neighbour* link = router(id).neighbours().direct_to(machine);
+        REQUIRE(link != nullptr);
+        return link->stream_terminal;
+    }
+    std::size_t direct_connections(sim::HostId id) {
+        std::size_t count = 0;
+        router(id).connections().for_each([&count](const Connection& one) {
+            count += one.kind == LinkKind::direct && one.terminal.up() ? 1U : 0U;
+        });
+        return count;
+    }
     std::size_t delivered_once() const {
         return static_cast<std::size_t>(std::ranges::count_if(
             ledger.entries(),
@@ -84,7 +100,8 @@ void with_direct_links(Options& options) {
 }
 
 // Connects to `a` as the other end of a direct link.
-Peer& direct_peer(Mesh& mesh, const std::string& name, const std::string& certified) {
+Peer& direct_peer(Mesh& mesh, const std::string& name, const std::string& certified,
+                  bool for_streams = false) {
     Peer& peer = mesh.connect("a", {.by = Entry::network_listener,
                                     .peer_address = "192.0.2.1:1",
                                     .encrypted = !certified.empty(),
@@ -93,6 +110,7 @@ Peer& direct_peer(Mesh& mesh, const std::string& name, const std::string& certif
     options.machine = name;
     envelope::Hello hello = our_hello(options);
     hello.direct = true;
+    hello.for_streams = for_streams;
     peer.say_hello(hello);
     return peer;
 }
@@ -212,6 +230,47 @@ TEST_SUITE("router.direct") {
         CHECK(office.ledger.unanswered({}).empty());
         CHECK(office.ledger.codes().empty());
         CHECK(office.ledger.entries().size() - office.delivered_once() < 100);
+    }
+
+    TEST_CASE("a second connection comes with streams, is replaced, and ends with its link") {
+        Office office;
+        office.service(2, {"sink"});
+        office.send_for(office.service(1), "sink", seconds(2));
+        CHECK(office.direct_connections(1) == 1);
+        const TerminalId second = office.use_streams(1, "m2");
+        REQUIRE(second != 0);
+        CHECK(office.direct_connections(1) == 2);
+
+        office.router(1).reauthenticate(second, "its certificate has expired", office.world.now());
+        office.world.turn(1);
+        office.pass(seconds(2));
+        CHECK(office.direct_connections(2) == 1);
+        CHECK(office.use_streams(2, "m1") != 0);
+        CHECK(office.direct_connections(2) == 2);
+        CHECK(office.router(1).direct_paths().counters().up == 1);
+
+        office.pass(DirectLinks::idle_timeout + seconds(5));
+        CHECK(office.direct_connections(1) + office.direct_connections(2) == 0);
+        CHECK(office.router(1).direct_paths().counters().broken == 0);
+    }
+
+    TEST_CASE("a second connection needs a link and its certificate, and carries no envelopes") {
+        Mesh mesh;
+        line(mesh, with_direct_links, with_direct_links);
+        Peer& sink = mesh.service("a", {"sink"});
+        const auto refusal = [&mesh](const std::string& certified) {
+            return direct_peer(mesh, "c", certified, true).take(Kind::goodbye).at(0).goodbye();
+        };
+        CHECK(refusal("c") == "silent");
+        Peer& link = direct_peer(mesh, "c", "c");
+        CHECK(refusal("b") == "forbidden");
+        CHECK(refusal("") == "forbidden");
+        Peer& second = direct_peer(mesh, "c", "c", true);
+        CHECK(second.take(Kind::hello).size() == 1);
+        CHECK(refusal("c") == "duplicate");
+        second.send(fields("sink", "client-1@c"), 0, 9, "a");
+        CHECK(sink.envelopes().empty());
+        CHECK(link.take(Kind::goodbye).empty());
     }
 
     TEST_CASE("the certificate decides, and the machine must be in the mesh") {
