@@ -17,6 +17,10 @@ struct TcpStatistics {
     bool has_peer_closed = false;  // also if its last bytes aren't read yet
     Duration silence{};            // since the last packet of the peer, also one without data
     std::uint32_t segment_bytes_max = 0;
+    Duration busy_time{};            // how long it has had unacknowledged or unsent bytes
+    Duration buffer_limited_time{};  // the part of that in which the send buffer was too small
+    enum class Bbr : std::uint8_t { unasked, granted, refused };
+    Bbr bbr = Bbr::unasked;
 };
 
 // A handshake gets this on top of its timeout, for TLS, an upgrade, inner TLS and some losses.

@@ -165,6 +165,10 @@ std::vector<Setting> make_settings() {
         setting("direct_links", Boolean{}, FIELD(direct_links),
                 "With `seeds` or `discovery`, and certificates: steady traffic to a machine gets a "
                 "[direct link](direct-links.md)."),
+        setting(
+            "bbr", Boolean{}, FIELD(router.bbr),
+            "New connections of links ask the kernel for [BBR](wide-area.md#congestion-control). "
+            "With `false`, they use the system's congestion control."),
         setting("relay", Boolean{}, FIELD(router.relays),
                 "This machine carries traffic between others. With `false`, it also chooses at "
                 "most [two links](direct-links.md#machines-that-relay-nothing)."),

@@ -49,6 +49,7 @@ public:
     std::vector<Finding> findings() {
         for (const RouterAnswers& router : routers_) {
             links(router);
+            kernel_limits(router);
             services(router);
             slow(router);
             find_in_events(router, normal_, found_);
@@ -196,6 +197,25 @@ private:
             } else {
                 link_down(router.machine, peer, row);
             }
+        }
+    }
+
+    void kernel_limits(const RouterAnswers& router) {
+        if (const std::string peers = joined_at(router.neighbours, "needBbr"); !peers.empty()) {
+            add(Severity::note, router.machine,
+                "packets to " + peers +
+                    " get lost, and the kernel refuses BBR, which stays fast in spite of that: as "
+                    "root on the host, run `modprobe tcp_bbr` and add bbr to the sysctl "
+                    "net.ipv4.tcp_allowed_congestion_control, and then restart the router",
+                "sysctl net.ipv4.tcp_allowed_congestion_control");
+        }
+        if (const std::string peers = joined_at(router.neighbours, "needSendBuffer");
+            !peers.empty()) {
+            add(Severity::note, router.machine,
+                "TCP's send buffer limits the rate to " + peers +
+                    ": raise the last number of the sysctl net.ipv4.tcp_wmem here, and that of "
+                    "net.ipv4.tcp_rmem there, for example to 67108864",
+                "sysctl net.ipv4.tcp_wmem");
         }
     }
 

@@ -117,6 +117,7 @@ struct Connection {
     bool is_unproxied = false;  // both ends see the same port, so TCP's round trip is the link's
     SilenceExcuses excuses{};
     std::optional<base::TcpStatistics> tcp;  // the last sample; none after a silence
+    base::Instant bulk_until{};              // so long, the bytes of streams probably queue in it
 
     // Only for services and clients.
     std::string client;                    // `client-<number>`, never used again by this router

@@ -82,6 +82,7 @@ struct Options {
     std::size_t direct_links_max = 64;   // limits.direct_links
     bool relays = true;                  // it carries traffic between other machines
     std::size_t topic_memory = std::size_t{64} << 20U;  // limits.topics
+    bool bbr = true;  // links ask the kernel for this congestion control
 };
 
 // The parts of the options that Gossip and LocalServices take.

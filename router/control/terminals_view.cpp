@@ -109,6 +109,18 @@ std::string_view streams_of(const Neighbour& neighbour, const ConnectionTable& c
     return !neighbour.streams ? "none" : second != nullptr && second->terminal.up() ? "up" : "down";
 }
 
+// The machines to which a connection, also of a direct link, passes this test.
+std::set<std::string> machines_whose_tcp(const RouterState& router,
+                                         bool (*test)(const base::TcpStatistics&)) {
+    std::set<std::string> machines;
+    router.connections.for_each([&](const Connection& connection) {
+        if (connection.tcp && test(*connection.tcp)) {
+            machines.emplace(connection.terminal.peer_machine());
+        }
+    });
+    return machines;
+}
+
 // Why a configured link is down; null if nothing has failed, or if the neighbour dials it.
 Json failure_of(const DialSchedule& links, std::size_t link, base::Instant now) {
     const DialSchedule::Failure* failure = links.failure(link);
@@ -182,6 +194,13 @@ Answer answer_neighbours(const RouterState& router, const ControlRequest& /*requ
     answer["neighbours"] = std::move(rows);
     answer["relays"] = router.options.relays;
     answer["direct"] = direct_links_json(router);
+    if (const auto machines = machines_whose_tcp(router, needs_bbr); !machines.empty()) {
+        answer["needBbr"] = machines;
+    }
+    if (const auto machines = machines_whose_tcp(router, needs_larger_send_buffer);
+        !machines.empty()) {
+        answer["needSendBuffer"] = machines;
+    }
     return packed(answer);
 }
 

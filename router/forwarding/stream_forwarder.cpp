@@ -8,6 +8,11 @@ namespace jetway::router {
 
 namespace {
 
+constexpr std::size_t bulk_frame_bytes_min = 1'024;
+// On a shorter link, the additional writes would cost more time than the queue does.
+constexpr base::Duration expedited_round_trip_min = std::chrono::milliseconds(5);
+constexpr int bulk_round_trips = 4;
+
 // The end that dials replaces a silent second connection. But it doesn't notice the silence while it
 // sends nothing. Frames on the link's own connection make it answer.
 bool is_given_up(const terminal::Terminal& second, base::Instant now) {
@@ -131,6 +136,14 @@ std::optional<Refusal> StreamForwarder::pass_on(const Outgoing& frame, const Nei
                                   .hops = static_cast<std::uint8_t>(frame.hops - 1),
                                   .pin = frame.machine};
     if (carrier != nullptr && carrier->terminal.for_streams() &&
+        next->round_trip >= expedited_round_trip_min) {
+        if (frame.size() >= bulk_frame_bytes_min) {
+            carrier->bulk_until = now + bulk_round_trips * next->round_trip;
+        } else if (now < carrier->bulk_until && expedite(frame, header, *next, now)) {
+            return std::nullopt;
+        }
+    }
+    if (carrier != nullptr && carrier->terminal.for_streams() &&
         queues_.is_slow(carrier->terminal, now)) {
         return queues_.push(carrier->terminal, header, frame.head, frame.data, most)
                    ? std::nullopt
@@ -142,6 +155,45 @@ std::optional<Refusal> StreamForwarder::pass_on(const Outgoing& frame, const Nei
     }
     connections_.list_for_write(*carrier);
     return std::nullopt;
+}
+
+// Sends a bare acknowledgement over the link's own connection, unless that has a queue, too. Returns
+// false if it has not sent the frame.
+bool StreamForwarder::expedite(const Outgoing& frame, const envelope::Header& header,
+                               const Neighbour& next, base::Instant now) {
+    Connection* first = connections_.find(next.terminal);
+    if (first == nullptr || first->terminal.silent() ||
+        next.kept_bytes() >= streams::Budget::first || (frame.flags != 0 && !first->is_private) ||
+        (!frame.head.empty() && !frame.data.empty())) {
+        return false;
+    }
+    std::optional<streams::Message> message =
+        streams::read_message(frame.head.empty() ? frame.data : frame.head, nullptr);
+    if (!message || message->kind != streams::Message::Kind::data || message->flags != 0 ||
+        message->received == 0 || !message->bytes.empty()) {
+        return false;
+    }
+    message->sequence = 0;  // otherwise the bytes that it overtakes would look lost
+    base::Bytes body;
+    streams::append_head(body, *message);
+    const std::size_t most = std::min(streams::Budget::least, options_.terminal.low_mark());
+    if (!first->terminal.send_stream(header, body, {}, nullptr, most, now)) {
+        return false;
+    }
+    connections_.list_for_write(*first);
+    return true;
+}
+
+streams::PathTraits StreamForwarder::path_to(std::string_view machine, bool is_protected) const {
+    const Neighbour* next = paths_.for_stream(machine, is_protected);
+    const Connection* link = next != nullptr ? connections_.find(next->terminal) : nullptr;
+    if (link == nullptr) {
+        return {};
+    }
+    // We don't know the longest frame that a router behind a relay accepts.
+    const std::size_t frame_max = next->machine == machine ? next->max_frame : 0;
+    return {.has_bbr = link->tcp && link->tcp->bbr == base::TcpStatistics::Bbr::granted,
+            .piece_bytes_max = std::min(frame_max, options_.terminal.low_mark()) / 2};
 }
 
 std::string_view StreamForwarder::own_address_to(std::string_view machine) const {

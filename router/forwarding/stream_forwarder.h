@@ -5,6 +5,8 @@
 //                      └──► for another one ──┬──► to the next router, over the second connection
 //   from send() ──────────────────────────────┘    of the link (stream_connections.cpp)
 //
+// Acknowledgements overtake the bulk: they use the link's own connection while the second is busy.
+//
 // Promises: no frame waits for a route, and none is answered. A frame that can't be sent on is
 // dropped and counted. The ends of a stream notice that, and send it again.
 // Left to others: everything about a stream, and which frames belong to it.
@@ -60,6 +62,8 @@ public:
         return route != nullptr && !gossip::is_suspect(route->cost);
     }
 
+    streams::PathTraits path_to(std::string_view machine, bool is_protected) const;
+
     // True if the route has more links than the hop limit lets a frame cross.
     bool is_too_far(std::string_view machine) const {
         const gossip::LearnedRoute* route = gossip_.selected(machine);
@@ -101,6 +105,8 @@ private:
 
     std::optional<Refusal> pass_on(const Outgoing& frame, const Neighbour* next, std::size_t most,
                                    base::Instant now);
+    bool expedite(const Outgoing& frame, const envelope::Header& header, const Neighbour& next,
+                  base::Instant now);
     std::optional<Refusal> relay(const Outgoing& frame, const Neighbour* next, base::Instant now);
     // The counters of all links, and those of the links to that neighbour.
     std::array<StreamCounters*, 2> counters_with(std::string_view neighbour) {

@@ -12,8 +12,22 @@ constexpr double lossy_excess = 4;                // retransmissions
 constexpr double excess_step = lossy_excess / 2;  // so that one burst decides nothing
 constexpr base::Duration empty_queue_delay = std::chrono::milliseconds(3);
 constexpr base::Duration delayed_ack_max = std::chrono::milliseconds(50);  // Linux waits 40 ms
+// On a shorter path, TCP recovers from a loss quickly, and needs no large buffer.
+constexpr base::Duration long_round_trip_min = std::chrono::milliseconds(5);
 
 }  // namespace
+
+bool needs_bbr(const base::TcpStatistics& tcp) {
+    return tcp.bbr == base::TcpStatistics::Bbr::refused &&
+           tcp.round_trip_min >= long_round_trip_min &&
+           tcp.retransmitted >= std::max(10U, tcp.segments / 1'000);
+}
+
+bool needs_larger_send_buffer(const base::TcpStatistics& tcp) {
+    return tcp.round_trip_min >= long_round_trip_min &&
+           tcp.buffer_limited_time >=
+               std::max<base::Duration>(std::chrono::seconds(1), tcp.busy_time / 10);
+}
 
 void LinkQuality::on_traffic(std::uint64_t bytes, bool has_queue, base::Instant now) {
     const std::chrono::duration<double> elapsed = now - counted_at_;

@@ -13,6 +13,10 @@
 
 namespace jetway::router {
 
+// For `doctor`: settings of the kernel that slow a connection down.
+bool needs_bbr(const base::TcpStatistics& tcp);
+bool needs_larger_send_buffer(const base::TcpStatistics& tcp);
+
 class LinkQuality {
 public:
     static constexpr base::Duration delay_step = std::chrono::milliseconds(25);  // counts as a hop

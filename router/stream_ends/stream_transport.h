@@ -77,6 +77,9 @@ private:
         bool has_sound_route(std::string_view machine) const override {
             return of.links_.has_sound_route(machine);
         }
+        streams::PathTraits path_to(std::string_view machine) const override {
+            return of.links_.path_to(machine, is_protected);
+        }
 
         StreamTransport& of;
         bool is_protected;

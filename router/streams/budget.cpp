@@ -8,6 +8,9 @@ namespace {
 
 constexpr std::size_t piece_bytes_min = std::size_t{2} << 10U;
 constexpr std::size_t piece_bytes_max = std::size_t{64} << 10U;
+// A fast path gets larger pieces, as long as one of them takes no longer than this.
+constexpr base::Duration large_piece_time = std::chrono::milliseconds(1);
+constexpr std::size_t large_piece_bytes_max = std::size_t{256} << 10U;
 // Draining leaves the path idle for one base round trip, so it costs at most 2 % of the rate.
 constexpr int round_trips_between_drains = 50;
 constexpr base::Duration drain_interval_min = std::chrono::milliseconds(500);
@@ -21,6 +24,9 @@ constexpr base::Duration interactive_round_trip_max = std::chrono::microseconds(
 }  // namespace
 
 std::size_t Budget::limit() const {
+    if (has_headroom_) {
+        return std::min(2 * bytes_, ceiling_);
+    }
     if (!interactive_until_ || bytes_ <= interactive_bytes_min ||
         base_round_trip_ > interactive_round_trip_max) {
         return bytes_;
@@ -33,10 +39,26 @@ std::size_t Budget::limit() const {
 
 void Budget::on_interactive(base::Instant now) {
     interactive_until_ = now + interactive_time;
+    interactive_at_ = now;
+    has_headroom_ = false;
 }
 
 std::size_t Budget::piece_bytes() const {
+    const auto large = static_cast<std::size_t>(
+        static_cast<double>(bytes_) *
+        (std::chrono::duration<double>(large_piece_time) / target_delay()));
+    if (large > piece_bytes_max && path_.piece_bytes_max > piece_bytes_max && !interactive_until_) {
+        return std::min({large, large_piece_bytes_max, path_.piece_bytes_max});
+    }
     return std::clamp(bytes_ / 16, piece_bytes_min, piece_bytes_max);
+}
+
+void Budget::set_limits(const PathTraits& path, std::size_t spare_memory) {
+    path_ = path;
+    const bool has_recovered = ceiling_ == bytes_max_;
+    bytes_max_ = std::max(most, spare_memory);
+    ceiling_ = has_recovered ? bytes_max_ : std::min(ceiling_, bytes_max_);
+    bytes_ = std::min(bytes_, ceiling_);
 }
 
 std::size_t Budget::needed_for(const Round& round, base::Instant now) const {
@@ -69,7 +91,7 @@ void Budget::on_received(std::size_t bytes, std::size_t under_way, base::Instant
         return;
     }
     round_->delivered += bytes;
-    round_->was_limited = round_->was_limited || under_way >= limit() / 2;
+    round_->was_limited = round_->was_limited || under_way >= std::min(bytes_, limit()) / 2;
     if (round_->was_limited && is_measured()) {
         needed_.front() = std::max(needed_.front(), needed_for(*round_, now));
         bytes_ = std::max(bytes_, needed_.front());
@@ -87,7 +109,12 @@ void Budget::end_round(std::size_t under_way, base::Instant now) {
     }
     round_trip_ = now - round_->began;
     on_answer(round_trip_);
-    ceiling_ = std::min(most, ceiling_ + ceiling_ / 16);
+    ceiling_ = std::min(bytes_max_, ceiling_ + ceiling_ / 16);
+    if (round_->reverse_bytes >= 4 * least) {
+        two_way_until_ = now + 4 * round_trip_;
+    }
+    has_headroom_ = path_.has_bbr && base_round_trip_ > tolerated && now < two_way_until_ &&
+                    now > interactive_at_ + 4 * round_trip_;
     const bool is_late = round_trip_ > target_delay();
     if (round_->found_no_queue) {
         // The base rises only if we would starve, and not because of the other end's queue. Otherwise

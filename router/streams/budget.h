@@ -11,6 +11,9 @@
 //
 // On a fast network, the 5 ms are many round trips. So the budget leaves them out while another
 // stream is interactive: it has just sent a few bytes, and will probably send more.
+//
+// While bulk flows in both directions, the acknowledgements wait in the line's other queue. Then
+// twice the budget may be under way, but only with BBR: CUBIC would move it all into the line's queue.
 #pragma once
 
 #include <algorithm>
@@ -21,11 +24,17 @@
 
 namespace jetway::streams {
 
+// What the carrier knows of the path to a machine.
+struct PathTraits {
+    bool has_bbr = false;             // on its first link
+    std::size_t piece_bytes_max = 0;  // every router on it takes so many; 0 if that is unknown
+};
+
 class Budget {
 public:
     static constexpr std::size_t first = std::size_t{32} << 10U;
     static constexpr std::size_t least = std::size_t{8} << 10U;
-    static constexpr std::size_t most = std::size_t{16} << 20U;
+    static constexpr std::size_t most = std::size_t{16} << 20U;  // but see set_limits()
     static constexpr base::Duration tolerated = std::chrono::milliseconds(5);
     // Without this limit, the senders on a thin line would outbid each other until its queue takes minutes.
     static constexpr base::Duration queue_delay_max = std::chrono::seconds(1);
@@ -39,6 +48,9 @@ public:
     // The latest one; 0 before the first.
     base::Duration round_trip() const { return round_trip_; }
     base::Duration base_round_trip() const { return base_round_trip_; }
+
+    // The budget can exceed `most` if there is `spare_memory` for that.
+    void set_limits(const PathTraits& path, std::size_t spare_memory);
 
     bool is_measured() const { return base_round_trip_ > base::Duration{}; }
     // Any answer shows that the base round trip is no longer than its delay.
@@ -81,7 +93,12 @@ private:
     std::size_t bytes_ = first;
     // Each recent round leaves its estimate here. We use the largest, so one stall can't lower it.
     std::array<std::size_t, 4> needed_{first};
+    std::size_t bytes_max_ = most;
     std::size_t ceiling_ = most;  // after a loss
+    PathTraits path_;
+    bool has_headroom_ = false;  // more than `bytes_` may be under way
+    base::Instant two_way_until_{};
+    base::Instant interactive_at_{};
     std::optional<Round> round_;  // it counts what is delivered until the next one begins
     base::Duration round_trip_{};
     base::Duration base_round_trip_{};

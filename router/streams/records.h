@@ -14,6 +14,7 @@
 #include "base/result.h"
 #include "router/streams/budget.h"
 #include "router/streams/end.h"
+#include "router/streams/window_growth.h"
 
 namespace jetway::streams {
 
@@ -94,6 +95,8 @@ struct Stream {
         std::string owner;
     };
     std::unique_ptr<Label> label{};
+
+    WindowGrowth window_growth{};
 
     // Its part of Peer::under_way, and of the memory of all streams.
     std::size_t under_way = 0;

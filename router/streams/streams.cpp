@@ -156,7 +156,7 @@ void Streams::end(StreamId id) {
 
 void Streams::passed_on(StreamId id, std::size_t bytes) {
     if (Stream* stream = find(id)) {
-        stream->end.passed_on(bytes, share(options_.window));
+        stream->end.passed_on(bytes, receive_limit(*stream));
         settle(*stream);
     }
 }
@@ -186,6 +186,19 @@ std::size_t Streams::share(std::size_t most) const {
     const std::size_t eighth = options_.memory / 8;
     const std::size_t reserve = eighth + std::min(eighth, held_);
     return std::clamp((free() - std::min(free(), reserve)) / 6, least_window, most);
+}
+
+std::size_t Streams::receive_limit(const Stream& stream) const {
+    const Incoming& in = stream.end.in();
+    const auto growth =
+        std::min<std::uint64_t>(stream.window_growth.bytes(), in.size() - in.unread());
+    return share(std::min<std::uint64_t>(options_.window + growth, UINT32_MAX));
+}
+
+// The other end's window says nothing about our memory. Only its first half serves grown windows.
+std::size_t Streams::send_limit(std::size_t under_way) const {
+    const std::size_t available = free() + under_way;
+    return std::max(options_.window, (available - std::min(available, options_.memory / 2)) / 3);
 }
 
 // Kept bytes keep the whole buffer that they came in. They may do so only if the reserve would
@@ -295,6 +308,8 @@ void Streams::on_data(Stream& stream, Message message) {
         message.bytes = {};
         message.flags &= static_cast<std::uint8_t>(~Message::end);
     }
+    message.window = static_cast<std::uint32_t>(
+        std::min<std::size_t>(message.window, send_limit(stream.under_way)));
     const std::size_t unread = stream.end.in().unread();
     const std::size_t room = std::max(least_window - std::min(least_window, unread), free());
     const std::optional<End::News> news = stream.end.on_data(message, room, now_);
@@ -307,6 +322,8 @@ void Streams::on_data(Stream& stream, Message message) {
     if (!std::exchange(stream.has_answer, true)) {
         peer.budget.on_answer(now_ - stream.since);
     }
+    stream.window_growth.on_received(unread < options_.window / 2 ? news->fresh.bytes.size() : 0,
+                                     peer.budget.base_round_trip(), now_);
     peer.budget.on_reverse_traffic(message.bytes.size());
     peer.budget.on_received(news->received, peer.under_way, now_);
     if (news->lost) {

@@ -52,7 +52,7 @@ using StreamId = std::uint64_t;
 
 struct Options {
     std::size_t most = 16'384;                           // streams at this router
-    std::size_t window = std::size_t{4} << 20U;          // unread bytes of one stream
+    std::size_t window = std::size_t{4} << 20U;          // of one stream, before WindowGrowth
     std::size_t memory = std::size_t{128} << 20U;        // bytes of all streams, sent and received
     base::Duration patience = std::chrono::seconds(15);  // for a machine that doesn't answer
     bool is_patience_fixed = false;  // else a machine with a sound route gets longer
@@ -67,6 +67,7 @@ class Carrier {
 public:
     // True if the mesh has a route to that machine, and no link of it is suspect.
     virtual bool has_sound_route(std::string_view /*machine*/) const { return false; }
+    virtual PathTraits path_to(std::string_view /*machine*/) const { return {}; }
     virtual ~Carrier() = default;
 
     using Sent = envelope::StreamSent;
@@ -258,6 +259,10 @@ private:
     // How many bytes a stream may have at this end now: a part of the free memory, at most `most`,
     // and always a few. So streams that nobody reads leave something for the others.
     std::size_t share(std::size_t most) const;
+    // How many unread bytes the stream may have now.
+    std::size_t receive_limit(const Stream& stream) const;
+    // How many bytes may be under way for a stream or a machine that now has `under_way`.
+    std::size_t send_limit(std::size_t under_way) const;
     // Returns `owner`, or null if the bytes must be copied.
     const std::shared_ptr<base::Bytes>* shared(base::ByteView bytes,
                                                const std::shared_ptr<base::Bytes>* owner) const;

@@ -199,7 +199,7 @@ bool Streams::send_message(Stream& stream, std::size_t most) {
     if (peer.full_turn == turn_) {
         return false;
     }
-    Message message = stream.end.next(most, share(options_.window));
+    Message message = stream.end.next(most, receive_limit(stream));
     message.machine = machine_;
     head_.clear();
     append_head(head_, message);
@@ -233,6 +233,7 @@ bool Streams::send_message(Stream& stream, std::size_t most) {
         !is_ambiguous) {
         peer.measure = {.stream = stream.end.number(),
                         .place = message.sequence + message.bytes.size()};
+        peer.budget.set_limits(carrier_->path_to(peer.machine), send_limit(peer.under_way));
         peer.budget.begin_round(peer.under_way, now_);
     }
     return true;

@@ -38,6 +38,11 @@ Carrier::Carrier(Carriers& owner, io::Loop& loop, router::TerminalId id, std::st
       peer_(std::move(peer)),
       listener_(std::move(listener)),
       stream_(std::move(stream)) {
+    const router::Connection* connection = owner.router().connections().find(id);
+    if (owner.router().options().bbr && connection != nullptr &&
+        connection->arrival.by != router::Entry::local_listener) {
+        stream_->request_bbr();  // only now, because a route's `congctl` overrides it on connecting
+    }
     stream_->set_handler(this);
     stream_->start_reading();
 }

@@ -54,6 +54,7 @@ public:
     std::size_t unfinished_bytes() const override { return below_->unfinished_bytes(); }
     void limit_unsent(int bytes) override { below_->limit_unsent(bytes); }
     void keep_alive(int seconds) override { below_->keep_alive(seconds); }
+    void request_bbr() override { below_->request_bbr(); }
     base::TcpStatistics tcp_statistics() const override { return below_->tcp_statistics(); }
     bool is_open() const override { return below_->is_open(); }
     void close() override;

@@ -6,6 +6,7 @@
 #include <uv.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <utility>
 
@@ -346,9 +347,30 @@ void SocketStream::limit_unsent(int bytes) {
     }
 }
 
+void SocketStream::request_bbr() {
+    if (!handle_ || bbr_ != base::TcpStatistics::Bbr::unasked) {
+        return;
+    }
+    constexpr std::string_view wanted = "bbr";
+    const auto has_bbr = [this, wanted] {
+        std::array<char, 16> name{};
+        socklen_t length = sizeof(name) - 1;
+        return ::getsockopt(descriptor(), IPPROTO_TCP, TCP_CONGESTION, name.data(), &length) == 0 &&
+               std::string_view(name.data()).starts_with(wanted);  // also a later version
+    };
+    const bool is_granted =
+        has_bbr() || ::setsockopt(descriptor(), IPPROTO_TCP, TCP_CONGESTION, wanted.data(),
+                                  static_cast<socklen_t>(wanted.size())) == 0;
+    bbr_ = is_granted ? base::TcpStatistics::Bbr::granted : base::TcpStatistics::Bbr::refused;
+}
+
 base::TcpStatistics SocketStream::tcp_statistics() const {
-    return handle_ && handle_->type == UV_TCP ? tcp_statistics_of(descriptor())
-                                              : base::TcpStatistics{};
+    if (!handle_ || handle_->type != UV_TCP) {
+        return {};
+    }
+    base::TcpStatistics statistics = tcp_statistics_of(descriptor());
+    statistics.bbr = bbr_;
+    return statistics;
 }
 
 // Errors show when the stream is read.

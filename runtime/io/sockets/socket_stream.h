@@ -30,6 +30,7 @@ public:
     std::size_t unfinished_bytes() const override;
     void limit_unsent(int bytes) override;
     void keep_alive(int seconds) override;
+    void request_bbr() override;
     base::TcpStatistics tcp_statistics() const override;
     void end_writing() override;
     bool is_open() const override { return handle_ != nullptr; }
@@ -61,6 +62,7 @@ private:
     bool ending_ = false;                 // our direction ends after the unfinished write
     bool reading_ = false;
     bool heard_end_ = false;
+    base::TcpStatistics::Bbr bbr_ = base::TcpStatistics::Bbr::unasked;
     bool resets_on_close_ = false;
     int write_error_ = 0;  // the system reports a reset only once, to a read or to a write
     std::uint64_t last_read_turn_ = 0;

@@ -97,6 +97,8 @@ public:
     virtual void limit_unsent(int /*bytes*/) {}
     // Sends a keepalive after so many seconds of silence. For TCP only.
     virtual void keep_alive(int /*seconds*/) {}
+    // Asks the kernel for BBR as the congestion control. tcp_statistics() has the outcome.
+    virtual void request_bbr() {}
     virtual base::TcpStatistics tcp_statistics() const { return {}; }
 
     // Ends our direction after what was written. Write nothing more. Streams that can only end as

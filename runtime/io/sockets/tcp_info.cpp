@@ -22,7 +22,9 @@ base::TcpStatistics tcp_statistics_of(int descriptor) {
             .has_peer_closed = info.tcpi_state == state_close_wait,
             .silence = std::chrono::milliseconds(
                 std::min(info.tcpi_last_ack_recv, info.tcpi_last_data_recv)),
-            .segment_bytes_max = info.tcpi_snd_mss};
+            .segment_bytes_max = info.tcpi_snd_mss,
+            .busy_time = std::chrono::microseconds(info.tcpi_busy_time),
+            .buffer_limited_time = std::chrono::microseconds(info.tcpi_sndbuf_limited)};
 }
 
 }  // namespace jetway::io

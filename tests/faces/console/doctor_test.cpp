@@ -55,6 +55,15 @@ TEST_SUITE("console.doctor") {
         CHECK(findings_text({}, 2, false) == "nothing is wrong, 2 machines asked\n");
     }
 
+    TEST_CASE("a link that the kernel slows down gets a note with the sysctl") {
+        RouterAnswers router = chart("a");
+        router.neighbours = {{"needBbr", Json::array({"b"})}};
+        CHECK(says(only({router}), "tcp_allowed_congestion_control"));
+        CHECK(only({router}).severity == Severity::note);
+        router.neighbours = {{"needSendBuffer", Json::array({"b"})}};
+        CHECK(says(only({router}), "tcp_wmem"));
+    }
+
     TEST_CASE("the same warning of many machines is one sentence, and other warnings stay apart") {
         std::vector<RouterAnswers> routers;
         for (unsigned i = 0; i < 11; ++i) {

@@ -60,6 +60,26 @@ TEST_SUITE("router.stream_forwarder") {
         CHECK(t.mesh["c"].neighbours().to("b")->session.received() == 0);
     }
 
+    TEST_CASE("on a long link, an acknowledgement overtakes bulk, but a probe doesn't") {
+        StreamLine t;
+        Router& a = t.mesh["a"];
+        const Neighbour& link = *a.neighbours().to("b");
+        const_cast<Neighbour&>(link).round_trip = milliseconds(80);
+        const auto overtakes = [&](std::uint8_t flags) {
+            Bytes head;
+            streams::append_head(head,
+                                 {.machine = "a", .sequence = 9, .received = 1, .flags = flags});
+            const std::size_t before = a.output(link.terminal)->size();
+            CHECK(a.streams().send("c", head, {}, nullptr, t.mesh.now) == Sent::yes);
+            return a.output(link.terminal)->size() > before;
+        };
+        CHECK_FALSE(overtakes(0));
+        CHECK(t.send("a", "c", Bytes(10'000)) == Sent::yes);
+        CHECK(overtakes(0));
+        CHECK_FALSE(overtakes(streams::Message::ask));
+        CHECK_FALSE(overtakes(streams::Message::end));
+    }
+
     TEST_CASE("without a second connection it takes the link's own one") {
         StreamLine t;
         t.mesh["a"].on_closed(t.mesh["a"].neighbours().to("b")->stream_terminal, "", t.mesh.now);

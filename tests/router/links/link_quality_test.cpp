@@ -36,6 +36,25 @@ struct SampledLink {
 }  // namespace
 
 TEST_SUITE("router.link_quality") {
+    TEST_CASE("the kernel is blamed only on a long path, and only if it has slowed the link") {
+        base::TcpStatistics tcp{.segments = 10'000,
+                                .round_trip_min = std::chrono::milliseconds(100),
+                                .busy_time = std::chrono::seconds(10),
+                                .bbr = base::TcpStatistics::Bbr::refused};
+        CHECK_FALSE(needs_bbr(tcp));
+        CHECK_FALSE(needs_larger_send_buffer(tcp));
+        tcp.retransmitted = 50;
+        tcp.buffer_limited_time = std::chrono::seconds(5);
+        CHECK(needs_bbr(tcp));
+        CHECK(needs_larger_send_buffer(tcp));
+        base::TcpStatistics turned_off = tcp;
+        turned_off.bbr = base::TcpStatistics::Bbr::unasked;
+        CHECK_FALSE(needs_bbr(turned_off));
+        tcp.round_trip_min = std::chrono::milliseconds(1);
+        CHECK_FALSE(needs_bbr(tcp));
+        CHECK_FALSE(needs_larger_send_buffer(tcp));
+    }
+
     TEST_CASE("the penalty grows with the delay, up to a bound") {
         for (const auto& [round_trip_ms, penalty] :
              {std::pair{1, 0}, {24, 0}, {30, 1}, {80, 3}, {200, 8}, {5'000, 8}}) {

@@ -41,6 +41,34 @@ TEST_SUITE("streams.budget") {
         CHECK(budget.bytes() == Budget::first);
     }
 
+    TEST_CASE("bulk in both directions doubles it, with BBR and without an interactive stream") {
+        for (const bool has_bbr : {false, true}) {
+            for (const std::size_t reverse_bytes : {0U, 100'000U}) {
+                const base::Instant now{1'000s};
+                Budget budget = measured(now);
+                budget.set_limits({.has_bbr = has_bbr}, 0);
+                budget.begin_round(1'000, now);
+                budget.on_reverse_traffic(reverse_bytes);
+                budget.end_round(1'000, now + 10ms);
+                CHECK(budget.allows_more(budget.bytes()) == (has_bbr && reverse_bytes > 0));
+                budget.on_interactive(now + 10ms);
+                CHECK_FALSE(budget.allows_more(budget.bytes()));
+            }
+        }
+    }
+
+    TEST_CASE("pieces are large only on a fast path that is known to take them") {
+        const base::Instant now{1'000s};
+        Budget budget = measured(now);
+        budget.set_limits({.piece_bytes_max = 100'000}, 0);
+        CHECK(budget.piece_bytes() == 2'048);
+        budget.begin_round(4'000'000, now);
+        budget.on_received(4'000'000, 4'000'000, now + 10ms);
+        CHECK(budget.piece_bytes() == 100'000);
+        budget.set_limits({}, 0);
+        CHECK(budget.piece_bytes() == 65'536);
+    }
+
     TEST_CASE("budgets without streams are kept for a while, and not too many") {
         const base::Instant now{1'000s};
         IdleBudgets idle;

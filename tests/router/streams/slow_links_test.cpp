@@ -8,8 +8,8 @@ namespace jetway::streams::testing {
 namespace {
 
 struct SlowLink : Pair {
-    SlowLink(std::int64_t kbit_per_second, Duration length)
-        : kbit(kbit_per_second), round_trip(length) {
+    SlowLink(std::int64_t kbit_per_second, Duration length, const Options& options = {})
+        : Pair(options), kbit(kbit_per_second), round_trip(length) {
         mesh.way = [this](const Message& message) {
             Instant& free = message.machine == "a" ? free_at : free_back_at;
             free = std::max(free, mesh.now);
@@ -71,6 +71,23 @@ TEST_SUITE("streams.slow-links") {
                 CHECK(link.a.streams().counters().bytes_repeated == 0);
             }
         }
+    }
+
+    TEST_CASE("the window grows by what a long line holds, and its queue doesn't") {
+        const Options options{.window = std::size_t{256} << 10U};
+        SlowLink link(20'000, 300ms, options);
+        link.upload(3s);
+        CHECK(link.upload(5s) > 0.95);
+        CHECK(link.longest_wait / 1ms < link.time_of(2 * options.window) / 1ms);
+    }
+
+    TEST_CASE("a sender that is short of memory doesn't use a grown window") {
+        Options options{.window = std::size_t{256} << 10U};
+        SlowLink link(20'000, 300ms, options);
+        options.memory = std::size_t{1} << 20U;
+        link.a.streams().set_options(options);
+        link.upload(5s);
+        CHECK(link.a.streams().held() < options.memory * 3 / 4);
     }
 
     TEST_CASE("a stall costs no more than its time") {
