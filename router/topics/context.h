@@ -3,6 +3,7 @@
 #pragma once
 
 #include <deque>
+#include <list>
 #include <memory>
 #include <string>
 #include <unordered_map>
@@ -16,6 +17,16 @@ namespace jetway::router::topics {
 
 // A value outlasts its publisher for so long, so that a restart doesn't show.
 inline constexpr base::Duration gone_after = std::chrono::seconds(10);
+
+using ReaderId = std::uint64_t;
+
+struct QueueEntry {
+    MessagePtr message;  // null for a marker, which has its horizon in `missed`
+    ReaderId reader = 0;
+    Missed missed = 0;
+    base::Instant since{};
+    std::size_t bytes = 0;  // 0 if the entry before it has the same message
+};
 
 class Task : public std::enable_shared_from_this<Task> {
 public:
@@ -98,8 +109,9 @@ struct Context : Surroundings {
     Quota places;
     Counters counters;
     std::deque<std::weak_ptr<Task>> awake;
-    std::size_t tallies = 0;           // the entries of all Tallies
-    std::size_t unfinished_bytes = 0;  // of the records that feeds are receiving
+    std::list<QueueEntry> spare_entries;  // all queues reuse these nodes
+    std::size_t tallies = 0;              // the entries of all Tallies
+    std::size_t unfinished_bytes = 0;     // of the records that feeds are receiving
     bool is_stopped = false;
 };
 

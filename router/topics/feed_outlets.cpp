@@ -28,6 +28,7 @@ public:
         continue_scans();
         stream.flush();
         for (std::size_t room = 0; queue.front() != nullptr && (room = room_for_more()) > 0;) {
+            reserve_for(room);
             do {
                 write_next();
             } while (queue.front() != nullptr && !stream.is_busy() && stream.unflushed() < room);
@@ -50,6 +51,14 @@ private:
         const bool is_early = is_latest_ && progress.budget != nullptr &&
                               progress.unacknowledged > progress.budget->bytes() * 2 / 5;
         return stream.is_busy() || is_early ? 0 : std::min(stream.room(), feed_batch_bytes);
+    }
+
+    // Without this, a full batch would be copied about twice while it grows.
+    void reserve_for(std::size_t room) {
+        const MessagePtr& first = queue.front()->message;
+        if (first && first->size() < streams::Outgoing::least_shared) {
+            stream.reserve(std::min(room + first->size(), queue.size() * first->size()));
+        }
     }
 
     void write_next() {

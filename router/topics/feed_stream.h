@@ -44,6 +44,7 @@ public:
     // Gives the stream what it can send soon. A large message takes several calls.
     void flush();
     bool is_busy() const { return large_ != nullptr; }
+    void reserve(std::size_t bytes) { buffer_.reserve(bytes); }
     std::size_t unflushed() const { return buffer_.size(); }
     streams::Streams::Progress progress() const { return streams_.progress(stream_); }
     // How many bytes flush() would pass on now.

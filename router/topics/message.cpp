@@ -23,6 +23,19 @@ std::size_t fair_level(std::vector<std::size_t> amounts, std::size_t limit) {
     return SIZE_MAX;
 }
 
+// It includes the counters that malloc and shared_ptr keep beside the block.
+[[gnu::always_inline]] inline void prefetch(const void* block, std::size_t size) {
+    constexpr std::size_t cache_line = 64;
+    constexpr std::size_t margin = 24;
+    constexpr std::size_t prefetched_max = 2'048;
+    const std::uintptr_t begin = reinterpret_cast<std::uintptr_t>(block) - margin;
+    const std::uintptr_t end = begin + std::min(size, prefetched_max) + 2 * margin;
+    for (std::uintptr_t at = begin - begin % cache_line; at < end; at += cache_line) {
+        // NOLINTNEXTLINE(performance-no-int-to-ptr): a pointer must not leave its block
+        __builtin_prefetch(reinterpret_cast<const void*>(at), 1);
+    }
+}
+
 }  // namespace
 
 Message::Message(Memory& memory, std::shared_ptr<const Origin> from, const Stamp& numbers,
@@ -46,6 +59,14 @@ Message::Message(Memory& memory, std::shared_ptr<const Origin> from, const Stamp
 std::uint64_t Message::key() const {
     const std::hash<std::string_view> hash;
     return hash(topic()) + 31 * hash(origin->machine);
+}
+
+void Message::prefetch_fields() const {
+    prefetch(this, sizeof(Message));
+}
+
+void Message::prefetch_bytes() const {
+    prefetch(bytes_.data(), bytes_.size());
 }
 
 void Message::hold(std::size_t bytes) {

@@ -66,6 +66,10 @@ public:
         return {message, &message->bytes_};
     }
 
+    // Hints for the processor's cache. The second one reads the fields.
+    void prefetch_fields() const;
+    void prefetch_bytes() const;
+
     // A holder adds the bytes of its own entry, and takes them back when it lets go.
     void hold(std::size_t bytes);
     void release(std::size_t bytes);

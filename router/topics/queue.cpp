@@ -5,6 +5,7 @@ namespace jetway::router::topics {
 namespace {
 
 constexpr std::size_t queue_entry_bytes = 128;
+constexpr std::size_t spare_entries_max = 16'384;
 
 }  // namespace
 
@@ -29,7 +30,12 @@ void Queue::push(const MessagePtr& message, ReaderId reader, Missed missed) {
         return;
     }
     const bool is_free = is_latest_ || (!entries_.empty() && entries_.back().message == message);
-    entries_.push_back({message, reader, missed, context_.now, is_free ? 0 : message->size()});
+    std::list<Entry>& spare = context_.spare_entries;
+    if (spare.empty()) {
+        spare.emplace_back();
+    }
+    entries_.splice(entries_.end(), spare, spare.begin());
+    entries_.back() = {message, reader, missed, context_.now, is_free ? 0 : message->size()};
     bytes_ += entries_.back().bytes;
     if (is_latest_) {
         by_key_.emplace(message->key(), std::prev(entries_.end()));
@@ -81,7 +87,11 @@ Queue::Entry Queue::remove(Place place, Outcome outcome) {
                                        [place](const auto& one) { return one.second == place; }));
         }
     }
-    entries_.erase(place);
+    if (std::list<Entry>& spare = context_.spare_entries; spare.size() < spare_entries_max) {
+        spare.splice(spare.begin(), entries_, place);
+    } else {
+        entries_.erase(place);
+    }
     return entry;
 }
 

@@ -15,17 +15,9 @@
 
 namespace jetway::router::topics {
 
-using ReaderId = std::uint64_t;
-
 class Queue {
 public:
-    struct Entry {
-        MessagePtr message;  // null for a marker, which has its horizon in `missed`
-        ReaderId reader = 0;
-        Missed missed = 0;
-        base::Instant since{};
-        std::size_t bytes = 0;  // 0 if the entry before it has the same message
-    };
+    using Entry = QueueEntry;
     using Outcome = std::uint64_t QueueCounts::*;
 
     Queue(Context& context, bool is_latest)

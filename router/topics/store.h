@@ -93,6 +93,11 @@ public:
         while (!entries_.empty() && (bytes_ > bytes_max || entries_.front().at + age_max < now)) {
             lose(entries_.front());
             entries_.pop_front();
+            // The oldest messages have left the processor's cache, and new ones will reuse their memory.
+            if (entries_.size() > 2 * prefetch_distance) {
+                entries_[2 * prefetch_distance].message->prefetch_fields();
+                entries_[prefetch_distance].message->prefetch_bytes();
+            }
         }
     }
     void remove_evicted() {
@@ -110,6 +115,8 @@ public:
     base::Instant lost_at = base::Instant::min();
 
 private:
+    static constexpr std::size_t prefetch_distance = 4;
+
     void lose(const Entry& entry) {
         lost_serial = std::max(lost_serial, entry.message->stamp.serial);
         lost_at = std::max(lost_at, entry.at + base::Duration(1));
