@@ -17,5 +17,8 @@ target_link_libraries(jetway-wan-link PRIVATE jetway_flags CLI11::CLI11)
 add_executable(jetway-compare-load compare_load.cpp)
 target_link_libraries(jetway-compare-load PRIVATE jetway_load CLI11::CLI11)
 
+add_executable(jetway-library-load library_load.cpp)
+target_link_libraries(jetway-library-load PRIVATE jetway_flags jetway::client)
+
 add_executable(jetway-parse parse.cpp)
 target_link_libraries(jetway-parse PRIVATE jetway_ingress jetway_console jetway_svc jetway_names)
