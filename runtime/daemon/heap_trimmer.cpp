@@ -4,12 +4,25 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstdlib>
 #include <fstream>
 
 #include "base/backoff.h"
 #include "terminal/run_pool.h"
 
 namespace jetway::daemon {
+namespace {
+
+// At first, glibc returns the top of the heap whenever 128 KiB of it are free, so a fast stream
+// pays for fresh pages all the time. Once it has freed a large block, it keeps up to twice that
+// size (see M_MMAP_THRESHOLD in mallopt(3)). Calling mallopt would instead end its adapting to
+// larger messages, and override what the environment has set.
+void keep_freed_memory() {
+    void* volatile block = std::malloc(HeapTrimmer::worthwhile / 2);
+    std::free(block);
+}
+
+}  // namespace
 
 std::size_t resident_bytes() {
     std::ifstream statm("/proc/self/statm");
@@ -25,6 +38,7 @@ HeapTrimmer::HeapTrimmer(io::Loop& loop, base::Duration interval)
       wait_(interval),
       at_start_(resident_bytes()),
       timer_(loop, [this] { look(); }) {
+    keep_freed_memory();
     timer_.set(loop.now() + interval);
 }
 
@@ -43,6 +57,8 @@ void HeapTrimmer::look() {
         if (resident > heap.uordblks + heap.hblkhd + at_start_ + worthwhile) {
             malloc_trim(0);
             useless = resident_bytes() + worthwhile > resident;
+        } else if (heap.keepcost > worthwhile / 4) {  // free at the top
+            malloc_trim(0);
         }
     }
     wait_ = useless ? base::next_backoff(wait_, interval_, 64 * interval_) : interval_;

@@ -70,6 +70,30 @@ void load_bundle_of_other_systems(SSL_CTX* context) {
     }
 }
 
+// Moves AES-128 ahead of AES-256 among the suites of TLS 1.3: it is quicker, and as strong as the
+// key exchange. Which suites are allowed is left to the host's configuration.
+void prefer_aes_128(SSL_CTX* context) {
+    const STACK_OF(SSL_CIPHER)* allowed = SSL_CTX_get_ciphers(context);
+    std::vector<std::string> suites;
+    for (int i = 0; i < sk_SSL_CIPHER_num(allowed); ++i) {
+        const SSL_CIPHER* suite = sk_SSL_CIPHER_value(allowed, i);
+        if (SSL_CIPHER_get_kx_nid(suite) == NID_kx_any) {  // only in TLS 1.3
+            suites.emplace_back(SSL_CIPHER_get_name(suite));
+        }
+    }
+    const auto slow = std::find(suites.begin(), suites.end(), "TLS_AES_256_GCM_SHA384");
+    const auto quick = std::find(slow, suites.end(), "TLS_AES_128_GCM_SHA256");
+    if (quick == suites.end()) {
+        return;
+    }
+    std::rotate(slow, quick, quick + 1);
+    std::string list;
+    for (const std::string& suite : suites) {
+        list.append(list.empty() ? "" : ":").append(suite);
+    }
+    ensure(SSL_CTX_set_ciphersuites(context, list.c_str()) == 1, "OpenSSL has its own suites");
+}
+
 }  // namespace
 
 TlsContext::TlsContext() : native_(SSL_CTX_new(TLS_method())) {
@@ -77,6 +101,7 @@ TlsContext::TlsContext() : native_(SSL_CTX_new(TLS_method())) {
     ensure(SSL_CTX_set_min_proto_version(native_, TLS1_2_VERSION) == 1, "OpenSSL has TLS 1.2");
     ensure(SSL_CTX_set_cipher_list(native_, "ECDHE+AESGCM:ECDHE+CHACHA20") == 1,
            "OpenSSL has these ciphers");
+    prefer_aes_128(native_);
     SSL_CTX_set_options(native_, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION |
                                      SSL_OP_NO_TICKET | SSL_OP_CIPHER_SERVER_PREFERENCE);
     SSL_CTX_set_session_cache_mode(native_, SSL_SESS_CACHE_OFF);
