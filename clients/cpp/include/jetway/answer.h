@@ -41,13 +41,16 @@ private:
         Request(const Request&) = delete;
         Request& operator=(const Request&) = delete;
         ~Request() {
+            if (given_) {
+                return;
+            }
             JetwayError nothing("failed", "the service has given no answer");
             nothing.cause = "no-answer";
             answer({}, &nothing);
         }
 
         void answer(const Value& data, const JetwayError* error, const Headers& headers = {}) {
-            if (!given_.exchange(true)) {
+            if (!given_ && !given_.exchange(true)) {
                 give_(data, error, headers);
             }
         }

@@ -78,7 +78,7 @@ public:
         constexpr bool answers_later = std::is_invocable_v<Function&, const Envelope&, Answer>;
         const bool has_threads =
             !answers_later && (serving.concurrency > 1 || takes_stream<Function>());
-        engine().serve(entry, wrap(std::move(handler)), serving.concurrency,
+        engine().serve(entry, {wrap(std::move(handler)), answers_later}, serving.concurrency,
                        has_threads ? detail::Runner::threads : detail::Runner::main);
     }
 
@@ -166,6 +166,21 @@ public:
         }
     }
 
+    // Sends each item as a message of its own, in order, and much faster than a send() for each. Returns when the
+    // operating system has all of them. With their addresses and headers, they can have 1 MiB together.
+    // After a JetwayError without `may_have_run`, none of them was sent.
+    void send_many(const std::string& destination, const std::vector<Value>& items,
+                   const Headers& headers = {}) {
+        if (items.empty()) {
+            return;
+        }
+        detail::Call batch = call(detail::Call::Kind::send, destination, {}, {}, headers);
+        detail::pack_batch(batch, items);
+        if (const detail::Outcome outcome = engine().wait(std::move(batch)); outcome.error) {
+            throw JetwayError(*outcome.error);
+        }
+    }
+
     // Publishes a message on a topic, such as `video/door`. It never waits for subscribers. The first message of a
     // name waits for the router, and throws JetwayError if that refuses it. Later ones are written in the
     // background. Without a router, the client keeps the newest 8 MiB.
@@ -190,7 +205,10 @@ public:
 
     // Calls handlers and callbacks until close(), SIGTERM or SIGINT. After a signal it finishes what has come,
     // until a second signal or Options::shutdown_timeout. Signals that the program handles itself are left to it.
-    void run() { engine().run(); }
+    void run() {
+        topics();  // lets exit() write the last answers
+        engine().run();
+    }
 
     // For a loop of the program's own: when this descriptor is readable, call process(). It stays the same for as
     // long as the client lives.
@@ -257,7 +275,7 @@ private:
     }
 
     template <class Function>
-    static detail::Handler wrap(Function handler) {
+    static auto wrap(Function handler) {
         return [handler = std::move(handler)](const Envelope& asked, const Answer& answer,
                                               [[maybe_unused]] Stream* stream) mutable {
             if constexpr (std::is_invocable_v<Function&, const Envelope&, Answer>) {

@@ -21,9 +21,9 @@ public:
         Time since;
     };
 
-    void push(Waiting one) {
-        ++size_;
-        bytes_ += one.incoming.size();
+    void push(Waiting&& one) {
+        size_ += 1 + one.incoming.followers.count;
+        bytes_ += one.incoming.size() + one.incoming.followers.bytes;
         queue_.push_back(std::move(one));
     }
 
@@ -53,8 +53,31 @@ public:
         return std::nullopt;
     }
 
+    // Replaces `taken` with the next envelope if that is a one-way message. Returns when it came.
+    std::optional<Time> pop_one_way(Incoming& taken) {
+        if (!aside_.empty() || queue_.empty() || !queue_.front().incoming.is_one_way()) {
+            return std::nullopt;
+        }
+        Waiting& first = queue_.front();
+        const Time since = first.since;
+        forget(first);
+        if (first.incoming.followers.count > 0) {
+            first.incoming.shift_to(taken);
+        } else {
+            taken = std::move(first.incoming);
+            queue_.pop_front();
+        }
+        return since;
+    }
+
+    // An envelope is visited again for each of its followers.
     template <class Visit>
-    void for_each(const Visit& visit) const {
+    void for_each(const Visit& visit_one) const {
+        const auto visit = [&](const Waiting& one) {
+            for (std::size_t i = 0; i <= one.incoming.followers.count; ++i) {
+                visit_one(one);
+            }
+        };
         for (const auto& source : aside_) {
             std::for_each(source.second.begin(), source.second.end(), visit);
         }
@@ -65,7 +88,8 @@ public:
     template <class Removed>
     void remove(const std::string& source, const Value& id, const Removed& removed) {
         const auto is_it = [&](const Waiting& one) {
-            if (one.incoming.envelope.source != source || one.incoming.envelope.id != id) {
+            if (one.incoming.envelope.source != source || one.incoming.envelope.id != id ||
+                one.incoming.is_one_way()) {
                 return false;
             }
             forget(one);
@@ -97,9 +121,12 @@ private:
         bytes_ -= one.incoming.size();
     }
     Waiting take_front(std::deque<Waiting>& from) {
+        forget(from.front());
+        if (from.front().incoming.followers.count > 0) {
+            return {from.front().incoming.shift(), from.front().since};
+        }
         Waiting first = std::move(from.front());
         from.pop_front();
-        forget(first);
         return first;
     }
 

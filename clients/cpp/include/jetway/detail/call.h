@@ -38,7 +38,8 @@ struct Call {
     Value in_reply_to;     // of an answer
     Trace trace;           // of an answer: for the error that replaces it if it is too large
     std::size_t fields = 0;
-    Bytes rest;  // the other `fields` of the envelope, packed
+    Bytes rest;               // the other `fields` of the envelope, packed
+    std::size_t batched = 0;  // unless it is 0, `rest` has so many whole frames instead (batch.h)
     Duration timeout{};
     std::uint8_t flags = 0;  // of its frame
     bool is_refusal = false;
@@ -51,11 +52,14 @@ struct Call {
     std::function<void(Incoming)> each;
 
     bool asks() const { return kind == Kind::request || kind == Kind::gather; }
+    std::size_t envelopes() const { return batched > 0 ? batched : 1; }
 };
 
 // Adds the fields that all envelopes can have. `data` comes last, so that routers needn't read it.
 inline void pack_fields(Call& call, const Headers& headers, const JetwayError* error,
                         const Value& data) {
+    constexpr std::size_t small_size = 112;  // saves most envelopes several reallocations
+    call.rest.reserve(small_size);
     Packer packer(call.rest);
     if (!headers.empty()) {
         packer.text("headers").map(headers.size());

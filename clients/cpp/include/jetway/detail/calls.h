@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "jetway/detail/call.h"
+#include "jetway/detail/batch.h"
 #include "jetway/detail/holds.h"
 #include "jetway/detail/unconfirmed.h"
 
@@ -234,7 +234,7 @@ public:
             const Entry& entry = one->second;
             if (entry.call.kind != Call::Kind::answer && entry.step == Step::waiting &&
                 held_.has(entry.call.destination)) {
-                ++counts[entry.call.destination];
+                counts[entry.call.destination] += entry.call.envelopes();
             }
         }
         return counts;
@@ -392,6 +392,7 @@ private:
         kept.kind = call.kind;
         kept.has_call_key = call.has_call_key;
         kept.fields = call.fields;
+        kept.batched = call.batched;
         kept.rest = std::move(call.rest);
         if (!call.asks()) {
             kept.destination = std::move(call.destination);
@@ -408,6 +409,7 @@ private:
             if (kept.call.asks()) {
                 ask_again(kept.id, std::move(kept.call));
             } else {
+                keep_last(kept.call, kept.number - received);
                 send_again(kept.id, std::move(kept.call), now);
             }
         }
@@ -467,9 +469,19 @@ private:
                    : answer.call.is_refusal && bytes_[1][0] >= most_waiting;
     }
 
-    void queue_allowed(const std::string& destination) {
-        constexpr std::size_t keys_size = 48;  // about, with the `source` that the router adds
+    // About how much of an allowance the call takes, with the `source` that the router adds.
+    std::size_t size_at_router(const Call& call) const {
+        constexpr std::size_t keys_size = 48;
+        constexpr std::size_t batched_keys_size = 26;  // its frames have the other keys already
         constexpr std::size_t call_key_size = 21;
+        if (call.batched > 0) {
+            return call.rest.size() + call.batched * (machine_.size() + batched_keys_size);
+        }
+        return call.rest.size() + call.destination.size() + machine_.size() + keys_size +
+               (call.has_call_key ? call_key_size : 0);
+    }
+
+    void queue_allowed(const std::string& destination) {
         Holds::Hold* hold = held_.find(destination);
         if (hold == nullptr || is_suspended_) {
             return;
@@ -481,9 +493,7 @@ private:
                 continue;
             }
             hold->has_waiting = held_.has("*");
-            if (!hold->has_waiting &&
-                hold->take(call.rest.size() + destination.size() + machine_.size() + keys_size +
-                           (call.has_call_key ? call_key_size : 0))) {
+            if (!hold->has_waiting && hold->take(size_at_router(call))) {
                 queue(one->first, one->second);
             }
         }
@@ -499,10 +509,13 @@ private:
 
     void write(Bytes& output, std::uint64_t id, Entry& entry, Time now) {
         Call& call = entry.call;
+        if (call.batched > 0) {
+            return write_batch(output, id, entry);
+        }
         const bool has_in_reply_to = call.kind == Call::Kind::answer;
         const bool has_source = attached_.count(call.service) != 0;
-        Bytes head;
-        Packer packer(head);
+        head_.clear();
+        Packer packer(head_);
         packer.map(1U + (has_source ? 1U : 0U) + (call.asks() ? 2U : 0U) +
                    (has_in_reply_to ? 1U : 0U) + (call.has_call_key ? 1U : 0U) + call.fields);
         if (has_source) {
@@ -520,11 +533,9 @@ private:
         if (has_in_reply_to) {
             packer.text("inReplyTo").value(call.in_reply_to);
         }
-        const std::size_t size = head.size() + call.rest.size();
+        const std::size_t size = head_.size() + call.rest.size();
         if (after_length + size > max_frame_) {
-            const JetwayError error("too-large", "the envelope has " + std::to_string(size) +
-                                                     " bytes; the router takes " +
-                                                     std::to_string(max_frame_));
+            const JetwayError error = too_large(size);
             if (!has_in_reply_to || call.rest.size() < max_frame_ / 2) {
                 fail(id, error);
                 return;
@@ -538,12 +549,33 @@ private:
             return;
         }
         entry.begins = output.size();
-        entry.number = ++envelopes_written_;
         write_header(output, FrameKind::envelope, size, call.flags);
-        output.insert(output.end(), head.begin(), head.end());
-        output.insert(output.end(), call.rest.begin(), call.rest.end());
+        output.insert(output.end(), head_.begin(), head_.end());
+        write_rest(output, id, entry);
+    }
+
+    void write_batch(Bytes& output, std::uint64_t id, Entry& entry) {
+        const std::size_t size =
+            entry.call.rest.size() > max_frame_ ? largest_envelope(entry.call) : 0;
+        if (after_length + size > max_frame_) {
+            return fail(id, too_large(size));
+        }
+        entry.begins = output.size();
+        write_rest(output, id, entry);
+    }
+
+    void write_rest(Bytes& output, std::uint64_t id, Entry& entry) {
+        output.insert(output.end(), entry.call.rest.begin(), entry.call.rest.end());
+        envelopes_written_ += entry.call.envelopes();
+        entry.number = envelopes_written_;
         move(entry, Step::written);
         writing_.push_back(id);
+    }
+
+    JetwayError too_large(std::size_t size) const {
+        return JetwayError("too-large", "the envelope has " + std::to_string(size) +
+                                            " bytes; the router takes " +
+                                            std::to_string(max_frame_));
     }
 
     JetwayError why_late(const Entry& entry) const {
@@ -567,8 +599,10 @@ private:
     void fail(std::uint64_t id, const JetwayError& error) {
         const Entry& entry = calls_.at(id);
         if (entry.call.kind == Call::Kind::again && lost_) {
-            lost_(JetwayError("link-lost", "an envelope to " + entry.call.destination +
-                                               " is lost: " + error.message));
+            for (std::size_t i = 0; i < entry.call.envelopes(); ++i) {
+                lost_(JetwayError("link-lost", "an envelope to " + entry.call.destination +
+                                                   " is lost: " + error.message));
+            }
         } else if (entry.is_answer()) {
             dropped_(entry.call, error);
         }
@@ -580,12 +614,11 @@ private:
     }
 
     void finish(std::uint64_t id, Outcome outcome) {
-        const auto found = calls_.find(id);
-        Entry entry = std::move(found->second);
+        const auto node = calls_.extract(id);
+        const Entry& entry = node.mapped();
         bytes(entry) -= entry.size;
         --count(entry);
         deadlines_.erase({entry.deadline, id});
-        calls_.erase(found);
         if (entry.call.done) {
             entry.call.done(std::move(outcome));
         }
@@ -618,6 +651,7 @@ private:
     std::vector<std::uint64_t> returned_;  // they go first on the next connection
     Unconfirmed unconfirmed_;
     std::uint64_t envelopes_written_ = 0;  // on this connection
+    Bytes head_;                           // of the envelope that write() packs
     bool keeps_ = false;
     bool is_suspended_ = false;
 

@@ -33,7 +33,7 @@ public:
           log_(options.log != nullptr),
           protocol_({options.token, network},
                     {[this](const std::string& address) { connected(address); },
-                     [this](Incoming incoming) { put(std::move(incoming)); },
+                     [this](Incoming&& incoming) { put(std::move(incoming)); },
                      [this](const JetwayError& error) { refused(error); },
                      [this](int level, const std::string& text) { log(level, text); },
                      [this](const std::string& source, const Value& id) {
@@ -46,7 +46,7 @@ public:
     }
 
     // True in a child of fork(), where the wire's thread doesn't exist.
-    bool is_foreign() const { return process_ != ::getpid(); }
+    bool is_foreign() const { return topics_.is_foreign(); }
 
     TopicEngine& topics() { return topics_; }
 
@@ -74,6 +74,7 @@ public:
         const Time now = Clock::now();
         const Time deadline = now + call.timeout;
         begin(std::move(call), now);
+        flush();
         while (!result.outcome) {
             result.changed.wait_until(lock, deadline);
             protocol_.calls().expire(Clock::now());
@@ -84,14 +85,16 @@ public:
     }
 
     // Starts a call. `done` is called when it is due, on a thread of the program. Returns its id.
-    std::uint64_t start(Call call, std::function<void(Outcome)> done) {
-        call.done = [this, done = std::move(done)](Outcome outcome) {
-            // std::function must be copied, and an Outcome can be large.
-            auto shared = std::make_shared<Outcome>(std::move(outcome));
-            add_due([done, shared] { done(std::move(*shared)); });
+    template <class Done>
+    std::uint64_t start(Call call, Done done) {
+        call.done = [this, done = std::move(done)](Outcome outcome) mutable {
+            add_due([done = std::move(done), outcome = std::move(outcome)] { done(outcome); });
         };
         const std::lock_guard<std::mutex> lock(mutex_);
-        return begin(std::move(call), Clock::now());
+        const Time now = Clock::now();
+        const std::uint64_t id = begin(std::move(call), now);
+        flush_or_gather(now);
+        return id;
     }
 
     void cancel(std::uint64_t id) {
@@ -158,12 +161,16 @@ public:
         if (!has_job(runner)) {
             return false;
         }
-        const Job job = inbox_.take(runner);
+        Job job = inbox_.take(runner);
         if (is_paused_ && services_.reads()) {
             wire_.wake();
         }
         lock.unlock();
-        handle(job);
+        if (job.incoming.is_one_way() && !job.handler->answers_later) {
+            handle_one_way(job, runner);
+        } else {
+            handle(job);
+        }
         return true;
     }
 
@@ -183,9 +190,15 @@ public:
                 ++idle_threads_;
                 threads.emplace_back([this] { work_on_thread(); });
             } else if (!due_.empty() || has_job(Runner::main) || log_.has_lines()) {
+                if (!has_gathered_) {
+                    gatherer_ = std::this_thread::get_id();
+                    gather_until_ = Clock::now() + gather_time;
+                }
                 lock.unlock();
                 work(Runner::main);
                 lock.lock();
+            } else if (has_gathered_) {
+                flush();
             } else if (has_ended_) {
                 break;
             } else {
@@ -254,6 +267,8 @@ public:
 
 private:
     static constexpr std::size_t most_notices = 1000;
+    static constexpr std::chrono::microseconds gather_time{200};
+    static constexpr Duration write_delay_max{1};
 
     struct Errors {
         JetwayError error;
@@ -295,6 +310,7 @@ private:
         std::unique_lock<std::mutex> lock(mutex_);
         const std::uint64_t connections = connections_;
         const std::uint64_t id = begin(std::move(call), Clock::now());
+        flush();
         lock.unlock();
         std::optional<JetwayError> broken;
         try {
@@ -325,23 +341,39 @@ private:
         });
     }
 
-    std::uint64_t begin(Call call, Time now) {
+    std::uint64_t begin(Call&& call, Time now) {
         if (protocol_.has_ended()) {
             throw not_run(JetwayError("closed", "the client has been closed"));
         }
         const std::uint64_t id = protocol_.calls().next_id();
         protocol_.calls().start(std::move(call), now);
-        wire_.flush();
         if (is_paused_) {
             wire_.wake();
         }
         return id;
     }
 
+    void flush() {
+        has_gathered_ = false;
+        wire_.flush();
+    }
+
+    // A write costs more than a quick handler or callback. So while run() has more of them to call,
+    // their envelopes leave together. If the next one takes long, the wire's thread writes instead.
+    void flush_or_gather(Time now) {
+        if (gatherer_ == std::this_thread::get_id() && now < gather_until_ &&
+            (!due_.empty() || has_job(Runner::main)) && wire_.writes_by(now + write_delay_max)) {
+            has_gathered_ = true;
+        } else {
+            flush();
+        }
+    }
+
     bool has_job(Runner runner) const { return services_.has_job(runner); }
 
     void add_due(std::function<void()> task) {
         due_.push_back(std::move(task));
+        ++arrivals_;
         show_due();
     }
 
@@ -350,7 +382,7 @@ private:
         if (due_.empty() && !inbox_.has_job(Runner::any) && !log_.has_lines()) {
             return;
         }
-        changed_.notify_all();
+        wire_.notify_all(changed_);
         if (inbox_.has_job(Runner::threads)) {
             thread_changed_.notify_one();
         }
@@ -378,7 +410,29 @@ private:
         --idle_threads_;
     }
 
-    void handle(const Job& job) {
+    // Also handles the one-way messages that follow, while nothing else is due. process() doesn't,
+    // because the program's own loop has other work.
+    void handle_one_way(Job& job, Runner runner) {
+        std::optional<JetwayError> failure = guard("a handler", [&] {
+            do {
+                const TraceScope scope(trace_of(job.incoming.envelope.headers));
+                job.handler->call(job.incoming.open_in_place(), no_answer_, nullptr);
+            } while (runner != Runner::any && !is_foreign() && take_next_one_way(job));
+        });
+        if (failure) {
+            log_unreceived("a handler", *failure);
+            failure = from_handler(*failure);
+        }
+        answer(job.number, nullptr, {}, failure ? &*failure : nullptr);
+    }
+
+    bool take_next_one_way(Job& job) {
+        const std::lock_guard<std::mutex> lock(mutex_);
+        return due_.empty() && !inbox_.has_job(Runner::any) && !log_.has_lines() && !is_paused_ &&
+               protocol_.calls().has_room_for_answers() && inbox_.take_next_one_way(job);
+    }
+
+    void handle(Job& job) {
         const Trace trace = trace_of(job.incoming.envelope.headers);
         const TraceScope scope(trace);
         if (const std::optional<JetwayError> late = job.why_not_start()) {
@@ -387,14 +441,16 @@ private:
             handle_stream(job, trace);
         } else {
             run_handler(job, nullptr,
-                        [self = shared_from_this(), number = job.number, trace](
+                        [self = shared_from_this(), number = job.number, trace,
+                         may_gather = !job.handler->answers_later](
                             const Value& data, const JetwayError* error, const Headers& headers) {
-                            self->answer(number, trace, data, error, headers);
+                            self->answer(number, trace, data, error, headers, may_gather);
                         });
         }
     }
 
-    void run_handler(const Job& job, Stream* stream, Answer::GiveWithHeaders give) {
+    template <class Give>
+    void run_handler(Job& job, Stream* stream, Give give) {
         const bool is_one_way = stream == nullptr && is_nobody(asker_of(job.incoming.envelope));
         const Answer answer(std::in_place, [this, is_one_way, give = std::move(give)](
                                                const Value& data, const JetwayError* error,
@@ -408,15 +464,15 @@ private:
                 error != nullptr ? std::optional(from_handler(*error)) : std::nullopt;
             give(data, own ? &*own : nullptr, headers);
         });
-        const std::optional<JetwayError> failure =
-            guard("a handler", [&] { (*job.handler)(job.incoming.open(), answer, stream); });
+        const std::optional<JetwayError> failure = guard(
+            "a handler", [&] { job.handler->call(job.incoming.open_in_place(), answer, stream); });
         if (failure) {
             answer(*failure);
         }
     }
 
     // Sends the handler's result as the last part. The answer to the request is only for the routers.
-    void handle_stream(const Job& job, const Trace& trace) {
+    void handle_stream(Job& job, const Trace& trace) {
         constexpr Duration join_timeout = std::chrono::seconds(30);
         const auto channel = std::make_shared<Channel>("cancelled");
         try {
@@ -497,15 +553,16 @@ private:
     }
 
     void answer(std::uint64_t job, const Trace& trace, const Value& data, const JetwayError* error,
-                const Headers& headers = {}) {
+                const Headers& headers = {}, bool may_gather = false) {
         if (is_foreign()) {
             return;  // the parent answers
         }
         Call call;
         pack_fields(call, headers, trace, error, data);
         const std::lock_guard<std::mutex> lock(mutex_);
-        services_.answer(job, std::move(call), Clock::now(), error);
-        wire_.flush();
+        const Time now = Clock::now();
+        services_.answer(job, std::move(call), now, error);
+        may_gather ? flush_or_gather(now) : flush();
         show_due();
         if (!services_.is_open() || inbox_.has_set_aside()) {
             wire_.wake();
@@ -555,7 +612,8 @@ private:
         }
     }
 
-    void put(Incoming incoming) {
+    void put(Incoming&& incoming) {
+        arrivals_ += incoming.is_one_way() ? 0U : 1U;
         services_.put(std::move(incoming), Clock::now());
         show_due();
     }
@@ -590,6 +648,10 @@ private:
         const bool had_set_aside = inbox_.has_set_aside();
         Time next = services_.turn(now, [this] { wire_.flush(); });
         next = std::min({next, log_.flush(now), topics_.turn(now)});
+        if (std::exchange(arrivals_, 0) > 1 || has_gathered_) {  // see flush_or_gather()
+            next = std::min(next, now + write_delay_max);
+        }
+        has_gathered_ = false;
         const bool was_full = std::exchange(is_full_, !protocol_.calls().has_room_for_answers());
         if ((was_full && !is_full_) || had_set_aside || log_.has_lines()) {
             show_due();
@@ -608,7 +670,6 @@ private:
 
     const Options options_;
     const std::string router_;
-    const pid_t process_ = ::getpid();
     std::mutex mutex_;
     std::mutex join_;
     std::condition_variable changed_;         // for run(), close() and serve()
@@ -626,6 +687,12 @@ private:
     std::size_t idle_threads_ = 0;
     int signals_seen_ = 0;
     std::uint64_t connections_ = 0;  // that a router has greeted
+
+    const Answer no_answer_{[](const Value&, const JetwayError*) {}};
+    std::size_t arrivals_ = 0;  // requests and callbacks since the wire's last turn
+    std::thread::id gatherer_;
+    Time gather_until_{};
+    bool has_gathered_ = false;  // envelopes wait for a write
 
     bool has_ended_ = false;
     bool is_paused_ = false;  // the wire doesn't read

@@ -45,14 +45,27 @@ struct Frame {
     Bytes body;
 };
 
+// The size of a whole frame, with its header.
+inline std::size_t frame_size(const std::uint8_t* header) {
+    return 4 + (std::size_t{header[0]} << 24U | std::size_t{header[1]} << 16U |
+                std::size_t{header[2]} << 8U | header[3]);
+}
+
+inline void set_frame_size(std::uint8_t* header, std::size_t size) {
+    for (const unsigned shift : {24U, 16U, 8U, 0U}) {
+        *header++ = static_cast<std::uint8_t>((size - 4) >> shift);
+    }
+}
+
 // Appends the header of a frame whose body has `size` bytes.
 inline void write_header(Bytes& to, FrameKind kind, std::size_t size, std::uint8_t flags = 0,
                          std::uint8_t hops = 0) {
-    const std::size_t length = after_length + size;
-    for (const unsigned shift : {24U, 16U, 8U, 0U}) {
-        to.push_back(static_cast<std::uint8_t>(length >> shift));
-    }
-    to.insert(to.end(), {static_cast<std::uint8_t>(kind), flags, hops, 0});
+    to.resize(to.size() + header_size);
+    std::uint8_t* header = &to[to.size() - header_size];
+    set_frame_size(header, header_size + size);
+    header[4] = static_cast<std::uint8_t>(kind);
+    header[5] = flags;
+    header[6] = hops;
 }
 
 inline void write_frame(Bytes& to, FrameKind kind, const Bytes& body, std::uint8_t flags = 0,
@@ -60,6 +73,15 @@ inline void write_frame(Bytes& to, FrameKind kind, const Bytes& body, std::uint8
     write_header(to, kind, body.size(), flags, hops);
     to.insert(to.end(), body.begin(), body.end());
 }
+
+// The messages that follow an envelope directly, and differ from it only in their data. They stay
+// in their frames until a handler takes them, so their addresses and headers are never parsed.
+struct Followers {
+    Bytes frames;
+    std::size_t begin = 0;  // the frames before it have been taken
+    std::size_t count = 0;
+    std::size_t bytes = 0;  // of their envelopes
+};
 
 // Cuts what arrives into frames, however it is divided.
 class FrameReader {
@@ -72,15 +94,17 @@ public:
         buffer_.insert(buffer_.end(), bytes, bytes + size);
     }
 
+    // The same without a copy. The bytes must stay valid until next() returns false.
+    void lend(const std::uint8_t* bytes, std::size_t size) { lent_ = {bytes, size}; }
+
     // Takes the next frame. Returns false until all of it has arrived. Throws JetwayError `bad-frame` or
     // `too-large` if the bytes are no frame; then nothing that follows makes sense.
     bool next(Frame& frame) {
-        if (buffer_.size() - begin_ < header_size) {
+        const auto [head, available] = unread();
+        if (available < header_size) {
             return drop_read();
         }
-        const std::uint8_t* head = buffer_.data() + begin_;
-        const std::size_t length = std::size_t{head[0]} << 24U | std::size_t{head[1]} << 16U |
-                                   std::size_t{head[2]} << 8U | head[3];
+        const std::size_t length = frame_size(head) - 4;
         const std::size_t pin = head[7];
         if (length <= after_length + pin) {
             throw JetwayError("bad-frame", "the router sent a frame of length " +
@@ -91,26 +115,81 @@ public:
             throw JetwayError("too-large", "the router sent a frame of " + std::to_string(length) +
                                                " bytes. Does it speak Jetway's protocol?");
         }
-        if (buffer_.size() - begin_ < 4 + length) {
+        if (available < 4 + length) {
             return drop_read();
         }
         frame.kind = static_cast<FrameKind>(head[4]);
         frame.flags = head[5];
         frame.hops = head[6];
         frame.body.assign(head + header_size + pin, head + 4 + length);
-        begin_ += 4 + length;
+        consume(4 + length);
         return true;
     }
 
+    // Takes the next envelopes, as long as they are complete, have these flags, and begin with `head`.
+    Followers next_followers(std::string_view head, std::uint8_t flags) {
+        constexpr std::size_t bytes_max = std::size_t{60} << 10U;  // they are freed together
+        const auto [first, available] = unread();
+        const std::uint8_t* frame = first;
+        Followers followers;
+        for (std::size_t left = std::min(available, bytes_max); left >= header_size;) {
+            const std::size_t size = frame_size(frame);
+            const std::size_t body = header_size + frame[7];
+            if (size > left || size <= body + head.size() ||
+                static_cast<FrameKind>(frame[4]) != FrameKind::envelope || frame[5] != flags ||
+                std::memcmp(frame + body, head.data(), head.size()) != 0) {
+                break;
+            }
+            ++followers.count;
+            followers.bytes += size - body;
+            frame += size;
+            left -= size;
+        }
+        followers.frames.assign(first, frame);
+        consume(followers.frames.size());
+        return followers;
+    }
+
 private:
+    struct Span {
+        const std::uint8_t* bytes = nullptr;
+        std::size_t size = 0;
+    };
+
+    // A frame that has begun in the buffer is completed there. The later ones are read in place.
+    Span unread() {
+        if (begin_ == buffer_.size()) {
+            return lent_;
+        }
+        if (fill_to(header_size)) {
+            fill_to(frame_size(&buffer_[begin_]));
+        }
+        return {&buffer_[begin_], buffer_.size() - begin_};
+    }
+    bool fill_to(std::size_t size) {
+        const std::size_t missing = size - std::min(size, buffer_.size() - begin_);
+        const std::size_t count = std::min(missing, lent_.size);
+        add(lent_.bytes, count);
+        lent_ = {lent_.bytes + count, lent_.size - count};
+        return count == missing;
+    }
+    void consume(std::size_t count) {
+        if (begin_ == buffer_.size()) {
+            lent_ = {lent_.bytes + count, lent_.size - count};
+        } else {
+            begin_ += count;
+        }
+    }
     bool drop_read() {
         buffer_.erase(buffer_.begin(), buffer_.begin() + static_cast<std::ptrdiff_t>(begin_));
         begin_ = 0;
+        fill_to(SIZE_MAX);
         return false;
     }
 
     Bytes buffer_;
     std::size_t begin_ = 0;  // what is before it has been read
+    Span lent_;              // it follows the buffer
 };
 
 // An envelope whose `data` is still packed. So the thread that uses the data also unpacks it.
@@ -121,11 +200,12 @@ public:
         envelope.duplicate = (frame.flags & possible_duplicate) != 0;
         Unpacker reader(body_);
         for (std::uint64_t left = reader.map(); left > 0; --left) {
-            const std::string key = reader.value().as<std::string>();
+            const std::string_view key = reader.text();
             if (key == "data") {
                 begin_ = position(reader);
                 end_ = body_.size();
                 if (left == 1) {
+                    ends_with_data_ = true;
                     break;  // the rest is the data
                 }
                 reader.skip();
@@ -148,43 +228,95 @@ public:
     // The whole envelope. Throws JetwayError `bad-data` if its data can't be unpacked.
     Envelope open() const {
         Envelope opened = envelope;
-        opened.cancellation.attempt_ = attempt;
-        opened.cancellation.call_suffix_ = call_suffix_;
-        if (begin_ < end_) {
-            Unpacker reader(body_.data() + begin_, end_ - begin_);
-            opened.data = reader.value();
-            if (!reader.at_end()) {
-                throw JetwayError("bad-data", "the envelope has bytes after its data");
-            }
-        }
+        complete(opened);
         return opened;
     }
+    // The same without a copy.
+    const Envelope& open_in_place() {
+        complete(envelope);
+        return envelope;
+    }
 
-    Envelope envelope;              // without `data`
+    // True if it is neither a request nor an answer.
+    bool is_one_way() const {
+        return envelope.id.is_nil() && envelope.in_reply_to.is_nil() && envelope.reply_to.empty() &&
+               ticket.empty() && !envelope.error;
+    }
+    // The bytes before the data. It is empty unless the data comes last.
+    std::string_view head() const {
+        return {reinterpret_cast<const char*>(body_.data()), ends_with_data_ ? begin_ : 0};
+    }
+
+    // Copies this message to `taken`, and becomes its first follower. It must have one.
+    void shift_to(Incoming& taken) {
+        if (taken.head() == head() && taken.envelope.duplicate == envelope.duplicate) {
+            taken.body_.swap(body_);
+            taken.end_ = end_;
+            read_follower();
+        } else {
+            taken = shift();
+        }
+    }
+    Incoming shift() {
+        Followers rest = std::exchange(followers, {});
+        Incoming taken = *this;
+        followers = std::move(rest);
+        read_follower();
+        return taken;
+    }
+
+    Envelope envelope;              // without `data`, until open_in_place()
     std::string error_destination;  // in an error: where the refused envelope should have gone
     std::optional<Duration> timeout;
     std::string ticket;  // of a streamed call: where its caller waits
     std::uint64_t attempt = 1;
+    Followers followers;
 
 private:
+    void complete(Envelope& opened) const {
+        opened.cancellation.attempt_ = attempt;
+        opened.cancellation.call_suffix_ = call_suffix_;
+        Unpacker reader(body_.data() + begin_, end_ - begin_);
+        opened.data = reader.at_end() ? Value() : reader.value();
+        if (!reader.at_end()) {
+            throw JetwayError("bad-data", "the envelope has bytes after its data");
+        }
+    }
+
+    void read_follower() {
+        const std::uint8_t* frame = &followers.frames[followers.begin];
+        const std::size_t size = frame_size(frame);
+        body_.assign(frame + header_size + frame[7], frame + size);
+        end_ = body_.size();
+        followers.begin += size;
+        followers.bytes -= body_.size();
+        if (--followers.count == 0) {
+            followers = {};
+        }
+    }
+
     std::size_t position(const Unpacker& reader) const {
         return static_cast<std::size_t>(reader.at() - body_.data());
     }
 
     // Unknown keys are skipped: unpacked, they could take forty times their size.
-    void read_field(const std::string& key, Unpacker& reader) {
+    void read_field(std::string_view key, Unpacker& reader) {
         if (key == "source") {
-            envelope.source = reader.value().as<std::string>();
+            envelope.source = reader.text();
         } else if (key == "destination") {
-            envelope.destination = reader.value().as<std::string>();
+            envelope.destination = reader.text();
         } else if (key == "replyTo") {
-            envelope.reply_to = reader.value().as<std::string>();
+            envelope.reply_to = reader.text();
         } else if (key == "id") {
             envelope.id = reader.value();
         } else if (key == "inReplyTo") {
             envelope.in_reply_to = reader.value();
         } else if (key == "headers") {
-            envelope.headers = reader.value().as<Headers>();
+            envelope.headers.clear();
+            for (std::uint64_t left = reader.map(); left > 0; --left) {
+                std::string& value = envelope.headers[std::string(reader.text())];
+                value = reader.text();
+            }
         } else if (key == "timeoutMs") {
             const Value time = reader.value();
             if (const auto* milliseconds = time.get_if<std::int64_t>()) {
@@ -264,6 +396,7 @@ private:
     std::optional<std::string> call_suffix_;
     std::size_t begin_ = 0;  // of the data
     std::size_t end_ = 0;
+    bool ends_with_data_ = false;
 };
 
 }  // namespace jetway::detail

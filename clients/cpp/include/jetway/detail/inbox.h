@@ -21,8 +21,11 @@ class Stream;
 
 namespace jetway::detail {
 
-// `stream` is null unless the call is a streamed one.
-using Handler = std::function<void(const Envelope&, const Answer&, Stream* stream)>;
+struct Handler {
+    // `stream` is null unless the call is a streamed one.
+    std::function<void(const Envelope&, const Answer&, Stream* stream)> call;
+    bool answers_later = false;  // otherwise its job ends when it returns
+};
 
 // Who runs a handler. One that wants several threads has threads of its own in Client::run().
 enum class Runner { main, threads, any };
@@ -100,7 +103,7 @@ public:
         if (bytes_ > 0 && bytes_ + incoming.size() > most_bytes) {
             return JetwayError("overloaded", "too much waits for `" + found->first + "` already");
         }
-        bytes_ += incoming.size();
+        bytes_ += incoming.size() + incoming.followers.bytes;
         if (incoming.envelope.in_reply_to.is_nil() &&
             (!incoming.envelope.id.is_nil() || !incoming.ticket.empty())) {
             incoming.envelope.cancellation =
@@ -114,7 +117,8 @@ public:
 
     std::string name_for(const std::string& destination) {
         const auto found = find(destination);
-        return found != services_.end() ? found->first : destination.substr(0, destination.find('@'));
+        return found != services_.end() ? found->first
+                                        : destination.substr(0, destination.find('@'));
     }
 
     // Call it when answers may have room again.
@@ -143,6 +147,25 @@ public:
         ready.pop_front();
         bytes_ -= job.incoming.size();
         return job;
+    }
+
+    // A shortcut for finish() and take() after a one-way message: if the next envelope of the service
+    // is one, too, it takes over the job. Otherwise nothing changes.
+    bool take_next_one_way(Job& job) {
+        const auto found = asked_.find(job.number);
+        const auto service =
+            found != asked_.end() ? services_.find(found->second.service) : services_.end();
+        if (service == services_.end()) {
+            return false;
+        }
+        const std::optional<Time> since = service->second.waiting.pop_one_way(job.incoming);
+        if (since) {
+            found->second.since = *since;
+            found->second.source = job.incoming.envelope.source;
+            bytes_ -= job.incoming.size();
+            ++finished_;
+        }
+        return since.has_value();
     }
 
     // The handler has answered. Returns nothing if it had done so before, or is too late.

@@ -219,6 +219,15 @@ public:
                 static_cast<std::size_t>(item.size)};
     }
 
+    // The content of a text, which is checked, but not copied.
+    std::string_view text() {
+        const Item item = next();
+        if (item.type != Type::text) {
+            throw JetwayError("bad-data", "text is expected");
+        }
+        return take_text(item.size);
+    }
+
     // Goes past the next value if it is nil.
     bool take_nil() {
         const bool is_nil = !at_end() && *at_ == 0xc0;
@@ -280,14 +289,8 @@ private:
                 std::memcpy(&real, &item.size, sizeof real);
                 return real;
             }
-            case Type::text: {
-                const std::uint8_t* begin = take(item.size);
-                if (!is_utf8(begin, at_)) {
-                    throw JetwayError("bad-data", "a text isn't UTF-8");
-                }
-                return std::string(reinterpret_cast<const char*>(begin),
-                                   static_cast<std::size_t>(item.size));
-            }
+            case Type::text:
+                return take_text(item.size);
             case Type::bytes: {
                 const std::uint8_t* begin = take(item.size);
                 return Bytes(begin, at_);
@@ -418,6 +421,14 @@ private:
         const std::uint8_t* begin = at_;
         at_ += size;
         return begin;
+    }
+
+    std::string_view take_text(std::uint64_t size) {
+        const std::uint8_t* begin = take(size);
+        if (!is_utf8(begin, at_)) {
+            throw JetwayError("bad-data", "a text isn't UTF-8");
+        }
+        return {reinterpret_cast<const char*>(begin), static_cast<std::size_t>(size)};
     }
 
     [[noreturn]] static void fail() { throw JetwayError("bad-data", "the data ends too early"); }

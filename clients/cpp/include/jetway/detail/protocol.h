@@ -34,8 +34,8 @@ public:
     // What the owner does when something happens. It may begin calls then, but not use Protocol otherwise.
     struct Events {
         std::function<void(const std::string& address)> connected;
-        std::function<void(Incoming)> envelope;                  // for one of the services
-        std::function<void(const JetwayError&)> refused;         // something that no call waits for
+        std::function<void(Incoming&&)> envelope;         // for a service; it may have followers
+        std::function<void(const JetwayError&)> refused;  // something that no call waits for
         std::function<void(int level, const std::string&)> log;  // levels as in syslog
         std::function<void(const std::string& source, const Value& id)> cancelled = {};
     };
@@ -228,7 +228,7 @@ public:
 
     void received(const std::uint8_t* bytes, std::size_t size, Time now) {
         heard_ = now;
-        reader_.add(bytes, size);
+        reader_.lend(bytes, size);
         Frame frame;
         while (state_ != State::ended && next_frame(frame)) {
             handle(std::move(frame), now);
@@ -508,6 +508,7 @@ private:
     }
 
     void envelope(Frame frame) {
+        const std::uint8_t flags = frame.flags;
         std::optional<Incoming> incoming;
         try {
             incoming.emplace(std::move(frame));
@@ -529,6 +530,10 @@ private:
         if (envelope.error && (to_us || refuses_answer)) {
             refused(*incoming);
         } else if (!to_us || envelope.in_reply_to.is_nil()) {
+            // With an older router, Services must check its limit for each message.
+            if (has_backlog_ && incoming->is_one_way() && !incoming->head().empty()) {
+                incoming->followers = reader_.next_followers(incoming->head(), flags);
+            }
             events_.envelope(std::move(*incoming));
         }
     }

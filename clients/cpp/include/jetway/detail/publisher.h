@@ -32,12 +32,16 @@ public:
 
     void write_to(Bytes& output, std::string_view verb = "publish") {
         for (; !batches_.empty(); batches_.pop_front()) {
-            const Batch& batch = batches_.front();
+            Batch& batch = batches_.front();
             Bytes head;
             Packer(head).array(1 + 2 * batch.count).text(verb);
             write_header(output, FrameKind::topic, head.size() + batch.pairs.size());
             output.insert(output.end(), head.begin(), head.end());
             output.insert(output.end(), batch.pairs.begin(), batch.pairs.end());
+            if (batch.pairs.capacity() <= 2 * batch_bytes) {
+                batch.pairs.clear();
+                spare_ = std::move(batch.pairs);
+            }
         }
         unsent_ = 0;
     }
@@ -117,7 +121,7 @@ private:
     void append(std::string_view topic, std::string_view data, std::uint64_t serial) {
         if (batches_.empty() || batches_.back().pairs.size() >= batch_bytes ||
             batches_.back().pairs.size() + data.size() > data_bytes_max_) {
-            batches_.push_back({{}, 0, serial});
+            batches_.push_back({std::exchange(spare_, {}), 0, serial});
         }
         Batch& batch = batches_.back();
         const std::size_t before = batch.pairs.size();
@@ -170,6 +174,7 @@ private:
     std::size_t data_bytes_max_ = (std::size_t{16} << 20U) - frame_reserve;
     std::uint64_t serial_ = 0;
     std::deque<Batch> batches_;
+    Bytes spare_;  // the memory of the last batch, for the next one
     std::size_t unsent_ = 0;
     std::set<std::string> names_;
     Values values_;  // the oldest first

@@ -43,7 +43,7 @@ public:
     bool has_given_up_jobs() const { return has_given_up_jobs_; }
 
     // Takes an envelope for one of the services, or refuses it.
-    void put(Incoming incoming, Time now) {
+    void put(Incoming&& incoming, Time now) {
         if (step_ == Step::refusing && !is_detached_) {  // the router's queue still arrives
             step_ends_ = now + refusing_time;
         }
@@ -54,11 +54,13 @@ public:
         if (const auto refusal = inbox_.put(incoming, bytes_max, now)) {
             const Envelope& envelope = incoming.envelope;
             const Asked asked = Inbox::asked(inbox_.name_for(envelope.destination), envelope, now);
-            if (is_nobody(asked.asker)) {
-                protocol_.log(warning,
-                              "discarded a message from " + asked.source + ": " + refusal->what());
+            for (std::size_t i = 0; i <= incoming.followers.count; ++i) {
+                if (is_nobody(asked.asker)) {
+                    protocol_.log(warning, "discarded a message from " + asked.source + ": " +
+                                               refusal->what());
+                }
+                refuse(asked, *refusal, now);
             }
-            refuse(asked, *refusal, now);
         }
     }
 
@@ -77,7 +79,7 @@ public:
     }
 
     // Ends a job. `call` has the packed fields of its answer, which include `error`.
-    void answer(std::uint64_t job, Call call, Time now, const JetwayError* error = nullptr) {
+    void answer(std::uint64_t job, Call&& call, Time now, const JetwayError* error = nullptr) {
         const std::optional<Asked> asked = inbox_.finish(job);
         if (!asked) {
             return;
@@ -179,7 +181,7 @@ private:
     static constexpr std::size_t logged_jobs_max = 100;
     static constexpr int warning = 4;
 
-    void answer(const Asked& asked, Call call, Time now) {
+    void answer(const Asked& asked, Call&& call, Time now) {
         if (asked.asker.empty()) {
             return;
         }

@@ -62,7 +62,9 @@ public:
         const std::string_view source = reader.view();
         Value position = reader.value();
         dropped_ += reader.value().as<std::uint64_t>();
-        for (std::uint64_t left = reader.array(); left > 0; --left) {
+        std::uint64_t left = reader.array();
+        delivery.messages.reserve(static_cast<std::size_t>(std::min(left, reserved_max)));
+        for (; left > 0; --left) {
             delivery.messages.push_back(read_message(reader, source));
         }
         if (!position.is_nil()) {
@@ -107,6 +109,7 @@ private:
     static constexpr std::int64_t window_bytes = std::int64_t{1} << 20U;
     static constexpr std::size_t shown_bytes_max = 1'000'000;
     static constexpr std::size_t shown_overhead = 8;
+    static constexpr std::uint64_t reserved_max = 1'024;
     static constexpr std::size_t sources_max = 16'384;
 
     struct Delivery {

@@ -79,6 +79,9 @@ public:
         while (!is_foreign() && !lock.try_lock() && Clock::now() < deadline) {
             std::this_thread::sleep_for(poll_interval);
         }
+        if (lock) {
+            wire_.flush();  // run() may have gathered answers
+        }
         if (lock && topics_.published() > 0 && (topics_.is_flowing() || topics_.unsent() > 0)) {
             if (const auto error = sync(lock, {}, timeout_)) {
                 owner_.report(*error);

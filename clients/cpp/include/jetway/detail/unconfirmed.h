@@ -12,12 +12,13 @@ namespace jetway::detail {
 class Unconfirmed {
 public:
     struct Kept {
-        std::uint64_t number = 0;  // on its connection, from 1
-        std::uint64_t id = 0;      // of its call
+        std::uint64_t number =
+            0;                 // on its connection, from 1. A batch has that of its last message
+        std::uint64_t id = 0;  // of its call
         Call call;
     };
 
-    void add(Kept kept) {
+    void add(Kept&& kept) {
         count(kept, true);
         kept_.push_back(std::move(kept));
         while (bytes_ > bytes_max && kept_.size() > 1) {

@@ -5,6 +5,7 @@
 #include <signal.h>
 
 #include <array>
+#include <condition_variable>
 #include <functional>
 #include <mutex>
 #include <string>
@@ -66,6 +67,19 @@ public:
         }
     }
 
+    // True if the thread will write by that time, even without flush().
+    bool writes_by(Time time) const { return wakes_at_ <= time; }
+
+    // The wire's own thread notifies after it has unlocked the mutex, which the woken threads need at once.
+    void notify_all(std::condition_variable& changed) {
+        if (std::this_thread::get_id() == thread_id_ &&
+            (to_notify_ == nullptr || to_notify_ == &changed)) {
+            to_notify_ = &changed;
+        } else {
+            changed.notify_all();
+        }
+    }
+
     void wake() {
         if (!std::exchange(is_woken_, true)) {
             waker_.raise();
@@ -78,6 +92,7 @@ private:
 
     void run() {
         std::unique_lock<std::mutex> lock(mutex_);
+        thread_id_ = std::this_thread::get_id();
         while (true) {
             try {
                 const Time now = Clock::now();
@@ -97,6 +112,16 @@ private:
         }
         disconnect(socket_);
         owner_.ended();
+        thread_id_ = {};
+        unlock(lock);
+    }
+
+    void unlock(std::unique_lock<std::mutex>& lock) {
+        std::condition_variable* changed = std::exchange(to_notify_, nullptr);
+        lock.unlock();
+        if (changed != nullptr) {
+            changed->notify_all();
+        }
     }
 
     // When the protocol has ended, writes the rest and waits until the router has read all of it. Returns false
@@ -145,7 +170,7 @@ private:
     // Others can use the client while this thread waits for the name of the router's host.
     void resolve(std::unique_lock<std::mutex>& lock) {
         std::optional<JetwayError> failure;
-        lock.unlock();
+        unlock(lock);
         try {
             addresses_ = endpoint_.resolve();
             std::reverse(addresses_.begin(), addresses_.end());
@@ -169,8 +194,9 @@ private:
             return;
         }
         is_blocked_ = false;
+        const Time now = Clock::now();
         while (true) {
-            const auto [bytes, size] = protocol_.output(Clock::now());
+            const auto [bytes, size] = protocol_.output(now);
             if (size == 0) {
                 return;
             }
@@ -202,7 +228,7 @@ private:
         std::array<pollfd, 2> both{pollfd{waker_.fd(), POLLIN, 0},
                                    pollfd{socket_.get(), static_cast<short>(events), 0}};
 
-        lock.unlock();
+        unlock(lock);
         ::poll(both.data(), both.size(), milliseconds_until(until));
         const int happened = both[1].revents;
         ssize_t count = -1;
@@ -265,6 +291,8 @@ private:
     const std::string router_;
     const Owner owner_;
     std::thread thread_;
+    std::thread::id thread_id_;
+    std::condition_variable* to_notify_ = nullptr;
     Signal waker_;
     bool is_woken_ = false;
     std::vector<std::uint8_t> buffer_ = std::vector<std::uint8_t>(std::size_t{256} << 10U);
