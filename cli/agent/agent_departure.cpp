@@ -4,8 +4,36 @@
 
 #include "cli/output.h"
 #include "faces/console/text.h"
+#include "router/topics/report.h"
 
 namespace jetway::cli {
+
+namespace {
+
+// The subscribers of a new name need gossip, and perhaps a tunnel, before they have a feed.
+void add_published(router::Outbound& outbound, const router::Router& router, base::Instant now) {
+    constexpr int round_trips_to_subscribe = 12;
+    base::Duration round_trip = std::chrono::milliseconds(100);
+    router.neighbours().for_each([&round_trip](const router::Neighbour& link) {
+        round_trip =
+            std::clamp<base::Duration>(link.round_trip, round_trip, std::chrono::milliseconds(400));
+    });
+    const router::topics::Report topics = router.topics().report();
+    for (const router::topics::Report::Published& name : topics.published) {
+        if (name.machine != router.options().machine || name.clients > 0) {
+            continue;
+        }
+        outbound.has_envelopes |= now < name.since + round_trips_to_subscribe * round_trip;
+        for (const router::topics::Report::Receiver& feed : topics.receivers) {
+            if (feed.filter == name.name && feed.unacknowledged > 0) {
+                ++outbound.connections;
+                outbound.pending_bytes += feed.unacknowledged;
+            }
+        }
+    }
+}
+
+}  // namespace
 
 AgentDeparture::AgentDeparture(const AgentMember& member, io::Loop& loop, daemon::Server& server)
     : member_(member), loop_(loop), server_(server) {
@@ -165,6 +193,7 @@ void AgentDeparture::deliver(const RouterOrder& order) {
         outbound.connections += active_requests_;
         outbound.sent_bytes += server_.router().stream_ends().figures().received_bytes;
     }
+    add_published(outbound, server_.router(), now);
     // Those of an idle agent are the router's own, and must not delay a stop during an outage.
     if (!order.is_asked || has_worked_in_stop_) {
         add_small_envelopes(outbound);
@@ -209,6 +238,7 @@ void AgentDeparture::report_dropped() const {
     router::Dropped dropped = server_.dropped();
     dropped.stream_bytes -= dropped_before_.stream_bytes;
     dropped.messages -= dropped_before_.messages;
+    dropped.messages += server_.router().topics().report().counters.abandoned;
     if (!dropped.text().empty()) {
         complain("the agent has dropped " + dropped.text());
     }

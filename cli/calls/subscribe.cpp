@@ -67,7 +67,9 @@ public:
             if (runtime_.now() >= deadline_ ||
                 !runtime_.wait_until([this] { return is_stopping_ || collect(); }, deadline_) ||
                 !write()) {
-                failure_ = base::Error{"timeout", "not enough messages arrived in time"};
+                report_missed();
+                complain(about_ + ": the time of --for is over");
+                return exit_timeout;
             }
             if (!options_.filter.latest && runtime_.now() >= next_report_) {
                 report_missed();

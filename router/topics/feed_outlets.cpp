@@ -202,6 +202,7 @@ void FeedOutlets::report(Report& to) const {
         row.who = outlet->stream.key.peer;
         row.filter = outlet->stream.key.name;
         row.is_feed = true;
+        row.unacknowledged = outlet->stream.progress().unacknowledged;
     }
 }
 

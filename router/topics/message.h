@@ -3,6 +3,7 @@
 // Shares: chooses among publishers, so that only those who have the most lose messages.
 #pragma once
 
+#include <algorithm>
 #include <limits>
 #include <map>
 #include <memory>
@@ -98,6 +99,11 @@ private:
 };
 
 using MessagePtr = std::shared_ptr<Message>;
+
+// A message can be larger than limits.queue, and must not be lost to the small one after it.
+inline std::size_t widened_for(std::size_t largest_message, std::size_t bytes_max) {
+    return std::max(bytes_max, 3 * largest_message);
+}
 
 // Max-min fairness, first among owners, and then among each one's publishers.
 class Shares {

@@ -30,7 +30,7 @@ public:
     }
     ~OwnFlow() override {
         name_.flows.erase(place_);
-        if (name_.flows.empty() && name_.publishers.empty()) {
+        if (name_.flows.empty() && !name_.catalog_entry) {
             all_.names_.erase(all_.names_.find(name_of(interest.filter)));
         }
     }
@@ -235,8 +235,12 @@ void Publications::review() {
                 return !name.publishers.contains(value.message->stamp.publisher);
             }));
         }
-        const bool has_ended = name.publishers.empty();
-        name.store->log.trim(has_ended ? 0 : SIZE_MAX, context_.now);
+        // The log outlasts its publishers, because a subscriber may be cut off.
+        const Options& options = context_.options;
+        const bool is_withdrawn =
+            name.publishers.empty() && !options.access.may_offer(at->first, options.machine);
+        name.store->log.trim(is_withdrawn ? 0 : SIZE_MAX, context_.now);
+        const bool has_ended = name.publishers.empty() && name.store->log.entries().empty();
         if (has_ended && std::exchange(name.catalog_entry, nullptr)) {
             has_new_names_ = true;
         }
@@ -256,7 +260,7 @@ void Publications::remove_evicted() {
 
 bool Publications::is_published(std::string_view name) const {
     const auto found = names_.find(name);
-    return found != names_.end() && !found->second.publishers.empty();
+    return found != names_.end() && found->second.catalog_entry;
 }
 
 std::optional<std::vector<std::string>> Publications::take_new_names() {
@@ -265,7 +269,7 @@ std::optional<std::vector<std::string>> Publications::take_new_names() {
     }
     std::vector<std::string> all;
     for (const auto& [text, name] : names_) {
-        if (!name.publishers.empty()) {
+        if (name.catalog_entry) {
             all.push_back(text);
         }
     }
@@ -274,12 +278,12 @@ std::optional<std::vector<std::string>> Publications::take_new_names() {
 
 void Publications::report(Report& to) const {
     for (const auto& [text, name] : names_) {
-        if (!name.publishers.empty()) {
+        if (name.catalog_entry) {
             const auto clients = std::ranges::count_if(
                 name.publishers, [](const auto& one) { return one.second == base::never; });
-            to.published.push_back({text, context_.options.machine,
-                                    static_cast<std::size_t>(clients),
-                                    name.store->values.all().size(), name.messages, name.bytes});
+            to.published.push_back(
+                {text, context_.options.machine, static_cast<std::size_t>(clients),
+                 name.store->values.all().size(), name.messages, name.bytes, name.store->began_at});
         }
     }
 }

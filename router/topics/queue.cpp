@@ -36,10 +36,11 @@ void Queue::push(const MessagePtr& message, ReaderId reader, Missed missed) {
     }
     entries_.splice(entries_.end(), spare, spare.begin());
     entries_.back() = {message, reader, missed, context_.now, is_free ? 0 : message->size()};
+    largest_ = std::max(bytes_ == 0 ? 0 : largest_, entries_.back().bytes);
     bytes_ += entries_.back().bytes;
     if (is_latest_) {
         by_key_.emplace(message->key(), std::prev(entries_.end()));
-    } else if (bytes_ > context_.options.terminal.queue) {
+    } else if (bytes_ > widened_for(largest_, context_.options.terminal.queue)) {
         shorten();
     }
 }
@@ -173,7 +174,7 @@ void Queue::shorten() {
     for (const Entry& entry : entries_) {
         shares.add(*entry.message, entry.bytes);
     }
-    shares.limit_to(context_.options.terminal.queue / 4 * 3);
+    shares.limit_to(widened_for(largest_, context_.options.terminal.queue) / 4 * 3);
     const Message* newest = entries_.back().message.get();
     bool is_dropped = false;
     drop_if([&](const Entry& entry) {

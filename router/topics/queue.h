@@ -62,6 +62,7 @@ private:
     std::list<Entry> entries_;
     std::multimap<std::uint64_t, Place> by_key_;  // with `latest`
     std::size_t bytes_ = 0;
+    std::size_t largest_ = 0;  // since it was last empty
     Tallies<Missed> skipped_;  // of the topics that have no later message here
     // By source: the last serial whose drop found no room there.
     std::map<ReaderId, std::uint64_t> untallied_until_;

@@ -27,6 +27,7 @@ struct Counters {
     std::uint64_t refused = 0;   // messages, subscriptions, feeds and wants
     std::uint64_t evicted = 0;   // current values that didn't fit into limits.topics
     base::Instant evicted_at = base::Instant::min();
+    std::uint64_t abandoned = 0;  // at least so many messages were in feeds at the stop
     QueueCounts queues;
 };
 
@@ -39,6 +40,7 @@ struct Report {
         std::size_t keys = 0;
         std::uint64_t messages = 0;
         std::uint64_t bytes = 0;
+        base::Instant since = base::Instant::min();
     };
     // A subscription of a client here, or a feed to another machine.
     struct Receiver {
@@ -49,6 +51,7 @@ struct Report {
         QueueCounts counts{};
         base::Duration oldest_wait{};
         base::Instant dropped_at = base::Instant::min();
+        std::size_t unacknowledged = 0;  // bytes in a feed
     };
     // What this router wants from another machine.
     struct Want {

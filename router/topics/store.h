@@ -84,7 +84,8 @@ public:
 
     const std::deque<Entry>& entries() const { return entries_; }
     void add(Entry entry, std::size_t bytes_max) {
-        trim(bytes_max - std::min(bytes_max, entry.message->size()), entry.at);
+        largest_ = std::max(entries_.empty() ? 0 : largest_, entry.message->size());
+        trim(widened_for(largest_, bytes_max) - entry.message->size(), entry.at);
         entry.message->hold(sizeof(Entry));
         bytes_ += entry.message->size();
         entries_.push_back(std::move(entry));
@@ -126,6 +127,7 @@ private:
 
     std::deque<Entry> entries_;
     std::size_t bytes_ = 0;
+    std::size_t largest_ = 0;  // since it was last empty
 };
 
 struct Store {

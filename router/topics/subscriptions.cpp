@@ -8,6 +8,7 @@ namespace jetway::router::topics {
 
 namespace {
 
+constexpr std::string_view ended_verb = "ended";
 constexpr std::size_t places_of_subscription = 4;
 constexpr std::size_t client_batch_bytes = std::size_t{48} << 10U;
 constexpr std::int64_t credit_max = std::int64_t{1} << 40U;
@@ -59,7 +60,7 @@ public:
 
     void end(const base::Error& why) {
         if (!std::exchange(has_ended_, true)) {
-            all_.refuse(client(), key_.second, "ended", filter(), why);
+            all_.refuse(client(), key_.second, ended_verb, filter(), why);
             wake();
         }
     }
@@ -229,17 +230,17 @@ void Subscriptions::subscribe(Connection& client, std::uint64_t id, envelope::Cu
     unsubscribe(client.terminal.id(), id);
     base::Result<SubscribeRequest> request = read_subscribe(rest);
     if (!request) {
-        return refuse(client, id, "ended", {}, request.error());
+        return refuse(client, id, ended_verb, {}, request.error());
     }
     const std::string name(name_of(request->filter));
     if (const Refused why = why_forbidden(client, name)) {
-        return refuse(client, id, "ended", name, {"forbidden", *why});
+        return refuse(client, id, ended_verb, name, {"forbidden", *why});
     }
     Quota::Lease lease =
         context_.take_places({client.owner, client.client},
                              places_of_subscription + rest.rest().size() / Context::place_bytes);
     if (!lease) {
-        return refuse(client, id, "ended", name, context_.no_place());
+        return refuse(client, id, ended_verb, name, context_.no_place());
     }
     const auto added =
         std::make_shared<Subscription>(*this, client, id, std::move(*request), std::move(lease));

@@ -111,6 +111,10 @@ void Topics::reconfigure() {
 }
 
 void Topics::stop() {
+    for (const topics::Report::Receiver& one : report().receivers) {
+        parts_->context.counters.abandoned +=
+            one.is_feed ? one.counts.waiting() + (one.unacknowledged > 0 ? 1 : 0) : 0;
+    }
     parts_->context.is_stopped = true;
     reconfigure();
 }

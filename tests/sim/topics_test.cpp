@@ -193,6 +193,20 @@ TEST_SUITE("sim.topics") {
         }
     }
 
+    TEST_CASE("a message that is larger than the queue isn't lost to the next one") {
+        router::Options options;
+        options.terminal.queue = 100'000;
+        Mesh mesh(star(), options);
+        const Viewer& recorder = mesh.viewer(2, {"data/*", false});
+        TopicClient& camera = mesh.publisher(0);
+        for (std::size_t round = 1; round <= 2; ++round) {  // from the log, and then live
+            camera.publish("data/image", 150'000);
+            camera.publish("data/caption");
+            mesh.pass(seconds(3));
+            CHECK(recorder.got.size() == 2 * round);
+        }
+    }
+
     TEST_CASE("a flood of keys evicts no value of a quiet publisher") {
         for (const HostId flooding_host : {0U, 3U}) {
             CAPTURE(flooding_host);

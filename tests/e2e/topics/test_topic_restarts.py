@@ -6,7 +6,7 @@ import os
 import threading
 import unittest
 
-from tests.fixtures.harness import until
+from tests.fixtures.harness import BINARY, until
 from tests.fixtures.meshes.topic_mesh import TIMEOUT, TopicMesh, data_until, publish_all, read_until
 
 
@@ -106,6 +106,20 @@ class Drains(Line):
                 self.assertEqual(subscription.get(TIMEOUT).data, f"{machine} is drained")
 
 
+class LeavingAgent(TopicMesh):
+    def test_it_passes_its_messages_on_first(self):
+        self.start_line()
+        recorder = self.client("viewer").subscribe("logs")
+        script = '"$0" publish logs first && "$0" subscribe go --latest --count 1 && ' \
+                 'seq -f %02000g 2000 | "$0" publish logs --lines'
+        agent = self.world.process("agent", BINARY, "agent", "--", "sh", "-c", script, BINARY,
+                                   env={"JETWAY_JOIN_TOKEN": self.invite("rented-*", "--ephemeral")})
+        read_until(recorder, "first")
+        self.client("viewer").publish("go", True)
+        self.assertEqual(agent.popen.wait(TIMEOUT), 0, agent.text())
+        self.assertEqual(len(read_until(recorder, f"{2000:02000}")), 2000)
+
+
 @unittest.skipUnless(os.environ.get("JETWAY_LONG"), "a value outlives its publisher by 10 s; with JETWAY_LONG=1")
 class Gone(Line):
     def assert_gone_until_published_again(self):
@@ -119,6 +133,15 @@ class Gone(Line):
         for subscription in self.both:
             read_until(subscription, "final")
         self.assert_gone_until_published_again()
+
+    def test_the_log_outlasts_the_value(self):
+        beside = self.client("camera").subscribe("video/door", latest=True)
+        self.stop("hub")
+        self.camera.publish("video/door", "unheard")
+        self.camera.close()
+        until(lambda: beside.get(TIMEOUT).gone, 30, "the end of the value")
+        self.start("hub")
+        self.assertEqual(data_until(self.ordered, "unheard"), ["unheard"])
 
     def test_when_the_source_has_crashed(self):
         self.kill("camera")
