@@ -17,6 +17,7 @@ from typing import Any, Callable, Deque, Dict, Generator, Iterable, Iterator, Li
 
 from . import client as _asyncio
 from . import forks, greenlets, maps, pubsub, streams, subscriber, trace
+from .batches import pack_batch
 from .defaults import CAPABILITIES, WEIGHT
 from .engine import Engine, Lending
 from .messages import not_run
@@ -142,6 +143,17 @@ class Client:
             return engine.core.send(destination, data, reply_to, id, headers, now, now + seconds, waiter)
         self._call_directly(SEND, {"destination": destination, **({"replyTo": reply_to} if reply_to else {}),
                                    **({} if id is None else {"id": id})}, data, headers, seconds, begin)
+
+    def send_many(self, destination: str, items: Iterable[Any], *, headers: Optional[Dict[str, str]] = None,
+                  timeout: Optional[float] = None) -> None:
+        """Sends each item as a one-way message, in order. Returns when the operating system has all the bytes.
+
+        The messages can have 1 MiB in all, with about 30 bytes of overhead each, and each has the `headers`.
+        After an error with `may_have_run`, any number of them may have arrived. After any other error, none was sent.
+        """
+        batch = pack_batch(destination, items, checked_headers(trace.outgoing(headers) or {}))
+        seconds = self._client.timeout if timeout is None else timeout
+        self._call(lambda engine, waiter: engine.core.send_many(batch, engine.loop.time() + seconds, waiter))
 
     def publish(self, topic: str, data: Any = None) -> None:
         """Publishes a message, such as one of the topic `temp/hall`. It never waits for subscribers, and needs none.

@@ -11,11 +11,12 @@ from types import TracebackType
 from typing import Any, AsyncGenerator, AsyncIterable, Callable, Dict, Iterable, List, Optional, Sequence, Type, TypeVar
 
 from . import map_worker, maps, pubsub, streams, trace
+from .batches import pack_batch
 from .defaults import CAPABILITIES, WEIGHT
 from .engine import Engine
 from .find_router import named_router
 from .messages import not_run
-from .protocol import FOREVER, Call, Envelope, JetwayError
+from .protocol import FOREVER, Call, Envelope, JetwayError, checked_headers
 from .publications import checked_name, publication_of
 from .pubsub import Subscription
 from .records import FLUSH
@@ -140,6 +141,20 @@ class Client:
         call = engine.core.send(destination, data, reply_to, id, trace.outgoing(headers), now,
                                 now + (self.timeout if timeout is None else timeout), waiter)
         await self._end(call, waiter)
+
+    async def send_many(self, destination: str, items: Iterable[Any], *, headers: Optional[Headers] = None,
+                        timeout: Optional[float] = None) -> None:
+        """Sends each item as a one-way message, in order. Returns when the operating system has all the bytes.
+
+        The messages can have 1 MiB in all, with about 30 bytes of overhead each, and each has the `headers`.
+        After an error with `may_have_run`, any number of them may have arrived. After any other error, none was sent.
+        """
+        batch = pack_batch(destination, items, checked_headers(trace.outgoing(headers) or {}))
+        engine = self.engine()
+        waiter = engine.loop.create_future()
+        deadline = engine.loop.time() + (self.timeout if timeout is None else timeout)
+        await self._end(engine.core.send_many(batch, deadline, waiter), waiter)
+        await asyncio.sleep(0)  # a task that only sends must not keep the client from reading a HOLD
 
     async def publish(self, topic: str, data: Any = None) -> None:
         """Publishes a message, such as one of the topic `temp/hall`. It never waits for subscribers, and needs none.

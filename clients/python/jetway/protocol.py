@@ -24,6 +24,7 @@ import msgpack
 
 from . import trace
 from .backlog import Backlog
+from .batches import SendBatch
 from .discards import Discards
 from .holds import Hold
 from .messages import (ACK, AFTER_LENGTH, ATTACH, BACKLOG, CALL_KEY, CANCEL, DATA_KEY, DETACH, ENVELOPE, GOODBYE,
@@ -214,6 +215,15 @@ class Core:
             fields["headers"] = checked_headers(headers)
         self._pack(fields)  # raises an error now and not when it is written
         return self._begin(Call(SEND, next(self._numbers), destination, fields, self._pack(data), deadline, waiter))
+
+    def send_many(self, batch: SendBatch, deadline: float, waiter: Any = None) -> Call:
+        """The same for several envelopes. A HOLD lets all of them go, or none."""
+        if not batch.items:
+            return self.wait_for_router(deadline, waiter)
+        fields = batch.fields
+        call = Call(SEND, next(self._numbers), fields["destination"], fields, batch.frames(), deadline, waiter)
+        call.batch, call.count = batch, len(batch.items)
+        return self._begin(call)
 
     def serve(self, name: str, handler: Any, entry: Dict[str, Any], concurrency: int, deadline: float,
               waiter: Any = None) -> Call:
@@ -438,7 +448,7 @@ class Core:
             service.was_attached, service.attached = service.attached, False
         waiting = [*self._ready.values(), *(call for queue in self._held.values() for call in queue.values())]
         if unsent:
-            self.session.forget_last(len(self._writing))
+            self.session.forget_last(sum(call.count for call in self._writing))
             for call in self._writing:
                 if call.open:
                     self._asked.pop(call.number, None)
@@ -610,6 +620,8 @@ class Core:
         if not fields:  # see wait_for_router()
             self._end(call)
             return 0
+        if call.batch is not None:
+            return self._write_batch(call, call.batch, parts, now)
         if call.kind is ANSWER:
             self._answers -= len(call.data) + ANSWER_OVERHEAD
             service = call.waiter
@@ -632,6 +644,16 @@ class Core:
             self.session.keep((call.number if asks else call, b"" if asks else call.data, length))
         self._writing.append(call)
         return length
+
+    def _write_batch(self, call: Call, batch: SendBatch, parts: List[bytes], now: float) -> int:
+        if (length := batch.overhead + max(map(len, batch.items))) > self._max_frame:
+            self._too_large(call, length, now)
+            return 0
+        parts.append(call.data)
+        if self.session.is_active:
+            self.session.keep_all(call, batch.items, batch.overhead)
+        self._writing.append(call)
+        return len(call.data)
 
     def _too_large(self, call: Call, length: int, now: float) -> None:
         message = f"the envelope has {length} bytes, and the router takes {self._max_frame}"
@@ -737,7 +759,7 @@ class Core:
 
     def _end(self, call: Call) -> None:
         call.open = False
-        call.data = b""
+        call.data, call.batch = b"", None
         if call.kind is not ANSWER:
             self._calls -= 1
             self.events.append(call)
@@ -818,6 +840,8 @@ class Core:
     def _release(self, destination: str) -> None:
         """Lets as many held calls go as the router has allowed."""
         def size_of(call: Call) -> int:
+            if call.batch is not None:
+                return len(call.data) + call.count * (len(self.address) + 8)  # each gets a `source`
             return len(call.data) + len(self._pack(call.fields)) + len(self.address) + 16  # with `source`
 
         if destination in self._held and "*" not in self._held:

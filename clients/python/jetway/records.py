@@ -7,6 +7,7 @@ from typing import Any, Optional
 
 from . import trace
 from .backlog import Backlog
+from .batches import SendBatch
 from .messages import Envelope, JetwayError, cancellation_of, trace_of
 
 # No caller waits for an ANSWER. So a one-way envelope that is sent again has this kind, too.
@@ -25,7 +26,7 @@ class Call:
     """
 
     __slots__ = ("kind", "number", "destination", "fields", "data", "deadline", "waiter", "queue", "open", "result",
-                 "error", "trace", "rank", "origin")
+                 "error", "trace", "rank", "origin", "batch", "count")
 
     trace: trace.Trace                  # only in an answer: for the error that replaces it if it is too large
 
@@ -44,6 +45,8 @@ class Call:
         self.error: JetwayError | None = None
         self.rank = number              # after a reconnect, calls are written in this order
         self.origin: Origin | None = None  # the job that this answers
+        self.batch: SendBatch | None = None  # while it is open; `data` then has the whole frames
+        self.count = 1                  # of its envelopes
 
 
 class Service:

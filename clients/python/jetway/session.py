@@ -54,6 +54,12 @@ class Session:
         self._count += 1
         self._size += written[2]
 
+    def keep_all(self, call: Call, items: list[bytes], overhead: int) -> None:
+        """A router can stop in the middle of a batch, so each envelope is kept by itself."""
+        self._kept.extend([(call, item, overhead + len(item)) for item in items])
+        self._count += len(items)
+        self._size += overhead * len(items) + sum(map(len, items))
+
     def forget_last(self, count: int) -> None:
         """The operating system has refused these envelopes, so they were never written."""
         for _ in range(min(count, len(self._kept))):
