@@ -91,6 +91,11 @@ export class FrameReader {
 
   /** Yields the frames that are complete with these bytes. Throws JetwayError `bad-frame` or `too-large`. */
   *read(bytes: Uint8Array): Generator<Frame, void> {
+    const missing = this.#needed - this.#size;
+    if (this.#needed > HEADER && bytes.length > missing) { // only the frame that was begun is copied
+      yield* this.read(bytes.subarray(0, missing));
+      bytes = bytes.subarray(missing);
+    }
     this.#pieces.push(bytes);
     this.#size += bytes.length;
     if (this.#size < this.#needed) {

@@ -22,6 +22,7 @@ const LONE_SURROGATE = /\p{Surrogate}/u;
 const FIXED_EXTENSION_SIZES = [1, 2, 4, 8, 16];
 const INHERITED_KEYS = new Set(Object.getOwnPropertyNames(Object.prototype));
 const POOL = 4 << 10;
+const CHEAP_COPY_MAX = 64; // longer bytes need a buffer outside V8's heap
 const MOST_NESTED = 512; // values in values; Python's msgpack writes no more either
 
 /** One value that is in msgpack already. It is written as it is. */
@@ -49,6 +50,17 @@ export function encode(value: unknown, reserved = 0, loneSurrogates: LoneSurroga
   writer.loneSurrogates = loneSurrogates;
   const bytes = writer.write(value, reserved);
   spare = writer;
+  return bytes;
+}
+
+let lender: Writer | undefined;
+
+/** The same without a new buffer. The bytes are valid only until the next call of this function. */
+export function encodeBorrowed(value: unknown): Uint8Array {
+  const writer = lender ?? new Writer();
+  lender = undefined; // a toJSON() may come here again
+  const bytes = writer.lend(value);
+  lender = writer;
   return bytes;
 }
 
@@ -99,6 +111,20 @@ class Writer {
   #bytes = new Uint8Array(SPARE);
   #view = new DataView(this.#bytes.buffer);
   #at = 0;
+  #lent: Uint8Array | undefined; // the start of #bytes. Even a new view costs more than a short value
+
+  lend(value: unknown): Uint8Array {
+    this.#at = 0;
+    this.#value(value, 0);
+    if (this.#bytes.length !== SPARE) {
+      this.#lent = undefined;
+      return this.#result();
+    }
+    if (this.#lent?.length !== this.#at) {
+      this.#lent = this.#bytes.subarray(0, this.#at);
+    }
+    return this.#lent;
+  }
 
   write(value: unknown, reserved: number): Uint8Array {
     this.#at = 0;
@@ -371,14 +397,18 @@ export function decode(bytes: Uint8Array): unknown {
 
 /** Reads one value after the other. All calls throw JetwayError `bad-data` if there is none. */
 export class Reader {
+  /** Bytes up to this length may be returned as views of the input. */
+  sharedBytesMax = 0;
   #bytes: Uint8Array;
   #madeView: DataView | undefined;
   #at: number;
+  #end: number;
   #size = 0; // of what #head() has read: bytes, or items
 
   constructor(bytes: Uint8Array, offset = 0) {
     this.#bytes = bytes;
     this.#at = offset;
+    this.#end = bytes.length;
   }
 
   // Making one takes as long as reading a small envelope.
@@ -400,7 +430,7 @@ export class Reader {
   }
 
   get atEnd(): boolean {
-    return this.#at === this.#bytes.length;
+    return this.#at === this.#end;
   }
 
   /** Begins a map, and returns how many pairs follow. */
@@ -426,6 +456,32 @@ export class Reader {
       throw bad("bytes were expected");
     }
     return kind === "nil" ? null : this.#bytes.subarray(this.#take(), this.#at);
+  }
+
+  /** Passes over the next value if it is nil. */
+  skipNil(): boolean {
+    const isNil = this.#bytes[this.#at] === 0xc0;
+    this.#at += isNil ? 1 : 0;
+    return isNil;
+  }
+
+  /** Reads bytes that hold one value. If that value is malformed, it returns the error, and reading can go on. */
+  embedded(): unknown {
+    if (this.#head() !== "bytes") {
+      throw bad("bytes were expected");
+    }
+    const begin = this.#take();
+    this.#end = this.#at;
+    this.#at = begin;
+    try {
+      const value = this.value();
+      return this.atEnd ? value : bad("there are bytes after the msgpack value");
+    } catch (error) {
+      return error;
+    } finally {
+      this.#at = this.#end;
+      this.#end = this.#bytes.length;
+    }
   }
 
   /** Passes over the next value, and returns its bytes. */
@@ -466,7 +522,8 @@ export class Reader {
         return this.#text();
       case "bytes": {
         const at = this.#take();
-        return this.#bytes.slice(at, this.#at);
+        const isShared = this.#size > CHEAP_COPY_MAX && this.#size <= this.sharedBytesMax;
+        return isShared ? this.#bytes.subarray(at, this.#at) : this.#bytes.slice(at, this.#at);
       }
       case "array": {
         const items = [];
@@ -523,7 +580,7 @@ export class Reader {
   // Reads what kind of value follows, and its size.
   #head(): Kind {
     const byte = this.#bytes[this.#at++];
-    if (byte === undefined) {
+    if (byte === undefined || this.#at > this.#end) {
       throw bad("the msgpack value isn't complete");
     }
     if (byte < 0x80 || byte >= 0xe0) {
@@ -549,7 +606,7 @@ export class Reader {
   #take(): number {
     const at = this.#at;
     this.#at += this.#size;
-    if (this.#at > this.#bytes.length) {
+    if (this.#at > this.#end) {
       throw bad("the msgpack value isn't complete");
     }
     return at;

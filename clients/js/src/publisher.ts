@@ -1,8 +1,8 @@
 // What a client has published: the batches that wait for the router, and each topic's last value. It does no I/O.
 
 import { JetwayError } from "./error.js";
-import { frame, setLength, TOPIC } from "./frames.js";
-import { allocate, encode, Reader } from "./msgpack.js";
+import { frame, join, setLength, TOPIC } from "./frames.js";
+import { copy, encode, Reader } from "./msgpack.js";
 import { Queue } from "./queue.js";
 
 const BATCH_SIZE = 60 << 10;
@@ -10,6 +10,14 @@ const VALUES_BYTES_MAX = 16 << 20;
 const VALUE_OVERHEAD = 64;
 const CACHED_TOPICS_MAX = 16_384;
 const TOPIC_BYTES_MAX = 512;
+
+type Verb = "publish" | "restore";
+
+// A batch has few enough pairs for an array with a size of 16 bits.
+const ARRAY_BEGIN = [...frame(TOPIC, null).subarray(0, -1), 0xdc];
+const headOf = (verb: Verb) => Uint8Array.of(...ARRAY_BEGIN, 0, 0, ...encode(verb));
+const HEADS = { publish: headOf("publish"), restore: headOf("restore") };
+const HEAD_SIZE = HEADS.publish.length;
 
 const NAME = "[A-Za-z0-9][\\w.-]{0,127}";
 const PART = "[^/*\\x00-\\x1f\\x7f\\p{Surrogate}]+";
@@ -48,9 +56,13 @@ class Batch {
   readonly ends: number[] = [];
   /** The index of each topic's last pair. */
   readonly last = new Map<Topic, number>();
+  readonly bytes: Uint8Array;
   size = 0;
 
-  constructor(public bytes: Uint8Array) {}
+  /** `buffer` begins with room for the head of a frame. */
+  constructor(readonly buffer = new Uint8Array(HEAD_SIZE)) {
+    this.bytes = buffer.subarray(HEAD_SIZE);
+  }
 
   add(topic: Topic, data: Uint8Array): void {
     const { bytes } = this;
@@ -83,7 +95,7 @@ export class Publisher {
   readonly #names = new Map<string, Name>();
   readonly #topics = new Map<string, Topic>(); // a cache
   readonly #full = new Queue<Batch>();
-  #open = new Batch(new Uint8Array(0)); // its buffer is used again
+  #open = new Batch(); // its buffer is used again
   readonly #values = new Map<string, { name: Name; pair: Uint8Array }>(); // the oldest first
   #valuesBytes = 0;
 
@@ -99,7 +111,7 @@ export class Publisher {
       if (this.#open.size > 0) {
         this.#full.add(this.#open);
       }
-      this.#open = new Batch(new Uint8Array(needed > BATCH_SIZE / 2 ? needed : BATCH_SIZE));
+      this.#open = new Batch(new Uint8Array(HEAD_SIZE + (needed > BATCH_SIZE / 2 ? needed : BATCH_SIZE)));
     }
     this.bytes -= this.#open.size;
     this.#open.add(topic, data);
@@ -126,7 +138,8 @@ export class Publisher {
   take(refused: (name: string, error: JetwayError) => void): Uint8Array[] {
     const batch = this.#remove();
     if (batch.size <= this.dataMax) {
-      return [pairsFrame("publish", batch.ends.length, [batch.bytes.subarray(0, batch.size)])];
+      const bytes = withHead("publish", batch.ends.length, batch.buffer.subarray(0, HEAD_SIZE + batch.size));
+      return [batch.buffer === this.#open.buffer ? copy(bytes) : bytes];
     }
     return this.#frames("publish", batch.ends.map((_, index) => batch.pair(index)), refused);
   }
@@ -162,7 +175,7 @@ export class Publisher {
   #remove(): Batch {
     const batch = this.#full.shift() ?? this.#open;
     if (batch === this.#open) {
-      this.#open = new Batch(batch.bytes.length === BATCH_SIZE ? batch.bytes : new Uint8Array(0));
+      this.#open = new Batch(batch.bytes.length === BATCH_SIZE ? batch.buffer : undefined);
     }
     this.bytes -= batch.size;
     this.removed += batch.ends.length;
@@ -186,7 +199,7 @@ export class Publisher {
     this.#values.delete(text);
   }
 
-  #frames(verb: string, pairs: Uint8Array[], refused: (name: string, error: JetwayError) => void): Uint8Array[] {
+  #frames(verb: Verb, pairs: Uint8Array[], refused: (name: string, error: JetwayError) => void): Uint8Array[] {
     const groups: Uint8Array[][] = [];
     let size = Infinity;
     for (const pair of pairs) {
@@ -202,7 +215,7 @@ export class Publisher {
         size += pair.length;
       }
     }
-    return groups.map((group) => pairsFrame(verb, group.length, group));
+    return groups.map((group) => withHead(verb, group.length, join([HEADS[verb], ...group])));
   }
 
   #tooLarge(topic: string, size: number): JetwayError {
@@ -214,18 +227,11 @@ function nameIn(topic: string): string {
   return topic.split("/", 1)[0]!;
 }
 
-const FRAME_HEADER = frame(TOPIC, null).subarray(0, -1);
-
-// `pieces` hold `count` pairs. A batch has few enough for an array with a size of 16 bits.
-function pairsFrame(verb: string, count: number, pieces: Uint8Array[]): Uint8Array {
+// Completes a frame that has `count` pairs behind the room for its head.
+function withHead(verb: Verb, count: number, bytes: Uint8Array): Uint8Array {
   const items = 1 + 2 * count;
-  const all = [FRAME_HEADER, [0xdc, items >> 8, items & 0xff], encode(verb), ...pieces];
-  const bytes = allocate(all.reduce((sum, piece) => sum + piece.length, 0));
-  let at = 0;
-  for (const piece of all) {
-    bytes.set(piece, at);
-    at += piece.length;
-  }
-  setLength(bytes, 0, at);
+  bytes.set(HEADS[verb]);
+  bytes.set([items >> 8, items & 0xff], ARRAY_BEGIN.length);
+  setLength(bytes, 0, bytes.length);
   return bytes;
 }

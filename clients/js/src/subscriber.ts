@@ -1,10 +1,11 @@
 // The state of one subscription: its unread messages, its credit, and what the next router needs to go on. It does no I/O.
 
 import { JetwayError } from "./error.js";
-import { decode, encode, type Reader } from "./msgpack.js";
+import { encode, type Reader } from "./msgpack.js";
 import { Queue } from "./queue.js";
 
-const WINDOW = 256 << 10;
+const WINDOW = 1 << 20;
+const SHARED_BYTES_MAX = 4 << 10; // a buffer of their own would cost more than all other work on the message
 const SHOWN_BYTES_MAX = 1_000_000;
 
 export interface SubscribeOptions {
@@ -21,7 +22,7 @@ export interface SubscribeOptions {
 /** A message from a subscription. */
 export interface TopicMessage<T = any> {
   topic: string;
-  /** Null if the value is gone. */
+  /** Null if the value is gone. Without `latest`, bytes of up to 4 KiB can share their `buffer` with other messages. */
   data: T;
   /** The publishing machine. */
   source: string;
@@ -76,21 +77,23 @@ export class Subscriber {
     this.dropped += Number(reader.value());
     const count = reader.array();
     const messages: TopicMessage[] = [];
+    reader.sharedBytesMax = this.options.latest ? 0 : SHARED_BYTES_MAX;
     for (let i = 0; i < count; i++) {
       const fields = reader.array();
       const topic = reader.value() as string;
       const missed = reader.value() as number | null;
-      const data = reader.binary();
+      const gone = reader.skipNil();
+      const data = gone ? null : reader.embedded();
       for (let field = 3; field < fields; field++) {
         reader.skip();
       }
       if (this.options.latest) {
-        this.#noteShown(source, topic, data === null);
+        this.#noteShown(source, topic, gone);
       }
-      try {
-        messages.push({ topic, data: data && decode(data), source, missed, gone: data === null });
-      } catch (error) {
-        report(new JetwayError("bad-data", `skipped a message of ${topic} from ${source}: ${(error as Error).message}`));
+      if (data instanceof Error) {
+        report(new JetwayError("bad-data", `skipped a message of ${topic} from ${source}: ${data.message}`));
+      } else {
+        messages.push({ topic, data, source, missed, gone });
       }
     }
     this.#credit -= this.options.latest ? count : size;

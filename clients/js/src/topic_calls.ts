@@ -3,7 +3,7 @@
 // The promises and iterators of publish(), flush() and subscribe(). topics.ts makes the decisions.
 
 import { JetwayError } from "./error.js";
-import { encode } from "./msgpack.js";
+import { encodeBorrowed } from "./msgpack.js";
 import type { Protocol } from "./protocol.js";
 import { type Name, packTopic } from "./publisher.js";
 import { Sent } from "./sent.js";
@@ -57,7 +57,7 @@ export class TopicCalls {
     const now = performance.now();
     try {
       this.#protocol.connect(now);
-      const name = topics.publish(topic, encode(data), now);
+      const name = topics.publish(topic, encodeBorrowed(data), now);
       if (now >= this.#sliceEnds) {
         this.#sliceEnds = now + SLICE;
         this.#inSlice = 0;

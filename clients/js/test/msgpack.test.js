@@ -132,3 +132,10 @@ test("a reader passes over values without unpacking them", () => {
   assert.equal(reader.value(), 7);
   assert(reader.atEnd);
 });
+
+test("a malformed value inside bytes doesn't affect what follows", () => {
+  for (const malformed of ["c400", "c40191", "c401a2", "c4020101", "c401c1"]) {
+    const reader = new Reader(bytes(`${malformed}c40107`));
+    assert.deepEqual([reader.embedded().code, reader.embedded(), reader.atEnd], ["bad-data", 7, true]);
+  }
+});

@@ -110,3 +110,22 @@ test("the library never calls a subclass's own publish, subscribe or flush", asy
   const client = new Own((await Router.start(test)).socket, { timeout: 30_000 });
   assert.equal(await client.echo(1).finally(() => client.close()), 1);
 });
+
+test("received bytes never change, and only short ones without `latest` share a buffer", async (test) => {
+  const client = (await Router.start(test)).client();
+  const subscription = await client.subscribe("bytes");
+  const sent = Array.from({ length: 200 }, (_, number) => new Uint8Array([100, 100, 20_000, 100, 4097][number % 5]).fill(number));
+  await Promise.all(sent.map((bytes) => client.publish("bytes", bytes)));
+  const got = (await Promise.all(sent.map(() => subscription.get()))).map(({ data }) => data);
+  assert.deepEqual(got, sent);
+  assert.equal(got[4].buffer.byteLength, 4097);
+  await client.publish("current", sent[0]);
+  assert.equal((await client.subscribe("current", { latest: true }).get()).data.buffer.byteLength, 100);
+});
+
+test("a toJSON() may publish", async (test) => {
+  const client = (await Router.start(test)).client();
+  const subscription = await client.subscribe("nested");
+  await client.publish("nested", ["outer", { toJSON: () => client.publish("nested", "inner") && 1 }]);
+  assert.deepEqual([(await subscription.get()).data, (await subscription.get()).data], ["inner", ["outer", 1]]);
+});
