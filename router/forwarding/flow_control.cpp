@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "envelope/address.h"
+#include "router/forwarding/waiting_limit.h"
 #include "router/jobs/job_wire.h"
 
 namespace jetway::router {
@@ -244,7 +245,8 @@ void FlowControl::on_route_wait_shorter(std::size_t bytes, base::Instant now) {
 
 void FlowControl::hold_for(QueueHold& hold, Transit& transit, base::Instant now) {
     if (!hold.is_on()) {
-        hold = {.reason = ++last_reason_, .since = now, .renew_at = now + options_.hold_timeout / 2};
+        hold = {
+            .reason = ++last_reason_, .since = now, .renew_at = now + options_.hold_timeout / 2};
         queue_reasons_.insert(hold.reason);
     }
     // The hold of a pool can last for hours, and its queue has room for a library's frames in flight.
@@ -323,7 +325,8 @@ FlowControl::Keeping FlowControl::keep(Transit& transit, base::Instant now) {
                                         options_.large_frame_room(transit.body.size()));
     if ((most > 0 && held->waiting.size() >= most) ||
         waiting_bytes() + transit.body.size() > options_.held || has_used_its_bytes(transit.pin) ||
-        !held->waiting.add(transit, bytes_max, now)) {
+        !held->waiting.add(transit, with_room_for_entries(bytes_max, held->waiting, options_),
+                           now)) {
         return Keeping::no_room;
     }
     hold_sender(transit, held->reason, now);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "envelope/address.h"
+#include "router/forwarding/waiting_limit.h"
 
 namespace jetway::router {
 
@@ -34,7 +35,8 @@ RouteWait::Added RouteWait::add(Transit& transit, base::Instant now) {
         options_.terminal.queue + (transit.has_had_room
                                        ? options_.terminal.held
                                        : options_.terminal.large_frame_room(transit.body.size()));
-    return queue_.add(transit, bytes_max, now) ? Added::waits : Added::no_room;
+    const std::size_t limit = with_room_for_entries(bytes_max, queue_, options_.terminal);
+    return queue_.add(transit, limit, now) ? Added::waits : Added::no_room;
 }
 
 void RouteWait::restore(const LeftEnvelope& envelope, base::Instant now) {
