@@ -10,6 +10,12 @@ constexpr base::Duration travel_time_max = std::chrono::milliseconds(500);
 // The other end may have given up during an outage, and a final value would wait until we ask.
 constexpr base::Duration feed_probe_interval = std::chrono::seconds(10);
 
+// The filter was checked before, and is often the topic itself.
+bool is_topic_of(std::string_view filter, std::string_view topic) {
+    return topic == filter ? topic.find('*') == std::string_view::npos
+                           : is_topic(topic) && matches(filter, topic);
+}
+
 }  // namespace
 
 FeedInlet::FeedInlet(Context& context, FeedInlets& all, const FeedKey& key)
@@ -94,7 +100,7 @@ void FeedInlet::on_message(const Record& record) {
             continue;
         }
         FedFlow& flow = *found->second;
-        if ((!message && !is_topic(record.topic)) || !matches(flow.interest.filter, record.topic) ||
+        if (!is_topic_of(flow.interest.filter, record.topic) ||
             (!record.data && !key().is_latest) ||
             (message && (message->origin->machine != flow.interest.source ||
                          message->origin->incarnation != flow.incarnation))) {

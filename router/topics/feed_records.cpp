@@ -40,6 +40,21 @@ private:
     std::size_t size_ = 0;
 };
 
+// A message has eight numbers, so their usual forms are read inline.
+inline bool read_number(envelope::Cursor& from, std::uint64_t& number) {
+    const base::ByteView rest = from.rest();
+    if (!rest.empty() && rest[0] < 0x80) {
+        number = rest[0];
+        from = envelope::Cursor(rest.subspan(1));
+    } else if (rest.size() >= 5 && rest[0] == 0xce) {
+        number = base::read_be<std::uint32_t>(&rest[1]);
+        from = envelope::Cursor(rest.subspan(5));
+    } else {
+        return from.read_unsigned(number);
+    }
+    return true;
+}
+
 bool read_message_record(envelope::Cursor& from, Record& record) {
     std::uint32_t numbers = 0;
     if (!from.read_array(numbers) || numbers % 2 != 0 || numbers > 2 * targets_max) {
@@ -47,17 +62,22 @@ bool read_message_record(envelope::Cursor& from, Record& record) {
     }
     record.targets.assign(numbers / 2, {0, missed_unknown});
     for (Record::Target& target : record.targets) {
-        if (!from.read_unsigned(target.want) ||
-            !(from.read_unsigned(target.missed) || from.read_nil())) {
+        if (!read_number(from, target.want) ||
+            !(read_number(from, target.missed) || from.read_nil())) {
             return false;
         }
     }
     Stamp& stamp = record.stamp;
-    record.data.reset();
-    return from.read_unsigned(stamp.serial) && from.read_unsigned(stamp.previous) &&
-           from.read_unsigned(stamp.first) && from.read_unsigned(stamp.count) &&
-           from.read_unsigned(stamp.publisher) && from.read_text(record.topic) &&
-           stamp.serial > 0 && (from.read_nil() || from.read_binary(record.data.emplace()));
+    const auto read_data = [&] {
+        if (!from.read_binary(record.data.emplace())) {
+            record.data.reset();
+        }
+        return record.data || from.read_nil();
+    };
+    return read_number(from, stamp.serial) && read_number(from, stamp.previous) &&
+           read_number(from, stamp.first) && read_number(from, stamp.count) &&
+           read_number(from, stamp.publisher) && from.read_text(record.topic) && stamp.serial > 0 &&
+           read_data();
 }
 
 }  // namespace
@@ -67,7 +87,7 @@ bool read_record(base::ByteView body, Record& record) {
     envelope::Cursor from(body);
     std::uint32_t size = 0;
     std::uint64_t verb = 0;
-    if (!from.read_array(size) || !from.read_unsigned(verb)) {
+    if (!from.read_array(size) || !read_number(from, verb)) {
         return false;
     }
     record.verb = static_cast<Verb>(std::min(verb, static_cast<std::uint64_t>(Verb::unknown)));

@@ -73,6 +73,7 @@ void Message::hold(std::size_t bytes) {
     if (memory_ != nullptr) {
         weight_ += bytes;
         memory_->used_ += bytes;
+        memory_->used_by_current_ += stores_ > 0 ? bytes : 0;
     }
 }
 
@@ -80,16 +81,21 @@ void Message::release(std::size_t bytes) {
     if (memory_ != nullptr) {
         weight_ -= bytes;
         memory_->used_ -= bytes;
+        memory_->used_by_current_ -= stores_ > 0 ? bytes : 0;
     }
 }
 
 void Message::hold_as_current() {
-    ++stores_;
+    if (++stores_ == 1 && memory_ != nullptr) {
+        memory_->used_by_current_ += weight_;
+    }
     hold(value_entry_bytes);
 }
 
 void Message::release_as_current(bool is_last) {
-    --stores_;
+    if (--stores_ == 0 && memory_ != nullptr) {
+        memory_->used_by_current_ -= weight_;
+    }
     is_last_ = is_last_ || is_last;
     release(value_entry_bytes);
 }
@@ -156,24 +162,9 @@ Memory::~Memory() {
     }
 }
 
-std::size_t Memory::used_for(Message::Use use) const {
-    std::size_t bytes = 0;
-    for (const Message* one = oldest_; one != nullptr; one = one->newer_) {
-        bytes += one->use() == use ? one->weight_ : 0;
-    }
-    return bytes;
-}
-
 // Returns the bytes that are left for that use.
-std::size_t Memory::limit_use(Message::Use use, std::size_t bytes) {
-    Shares shares;
-    std::size_t left = 0;
-    for (const Message* one = oldest_; one != nullptr; one = one->newer_) {
-        if (one->use() == use) {
-            shares.add(*one, one->weight_);
-            left += one->weight_;
-        }
-    }
+std::size_t Memory::limit_use(Message::Use use, Shares& shares, std::size_t bytes) {
+    std::size_t left = shares.total();
     shares.limit_to(bytes);
     for (Message* one = oldest_; one != nullptr && left > bytes; one = one->newer_) {
         if (one->use() == use && shares.gives_up(*one, one->weight_)) {
@@ -185,13 +176,21 @@ std::size_t Memory::limit_use(Message::Use use, std::size_t bytes) {
 }
 
 bool Memory::has_too_many_values(std::size_t limit) const {
-    return used_for(Message::Use::current) > limit / 4 * 3;
+    return used_by_current_ > limit / 4 * 3;
 }
 
 void Memory::evict(std::size_t limit) {
-    std::size_t room = limit / 8 * 7 - limit_use(Message::Use::current, limit / 4 * 3);
-    room -= limit_use(Message::Use::last, room - limit / 16);
-    limit_use(Message::Use::history, room);
+    using Use = Message::Use;
+    Shares current;
+    Shares last;
+    Shares history;
+    for (const Message* one = oldest_; one != nullptr; one = one->newer_) {
+        const Use use = one->use();
+        (use == Use::current ? current : use == Use::last ? last : history).add(*one, one->weight_);
+    }
+    std::size_t room = limit / 8 * 7 - limit_use(Use::current, current, limit / 4 * 3);
+    room -= limit_use(Use::last, last, room - limit / 16);
+    limit_use(Use::history, history, room);
 }
 
 }  // namespace jetway::router::topics

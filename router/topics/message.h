@@ -109,6 +109,7 @@ inline std::size_t widened_for(std::size_t largest_message, std::size_t bytes_ma
 class Shares {
 public:
     void add(const Message& message, std::size_t bytes);
+    std::size_t total() const { return total_; }
     // Call it after all add().
     void limit_to(std::size_t bytes);
     // Call it for the same messages, the oldest first. True if this one must go.
@@ -145,12 +146,12 @@ public:
 
 private:
     friend class Message;
-    std::size_t used_for(Message::Use use) const;
-    std::size_t limit_use(Message::Use use, std::size_t bytes);
+    std::size_t limit_use(Message::Use use, Shares& shares, std::size_t bytes);
 
     Message* oldest_ = nullptr;
     Message* newest_ = nullptr;
     std::size_t used_ = 0;
+    std::size_t used_by_current_ = 0;
 };
 
 }  // namespace jetway::router::topics

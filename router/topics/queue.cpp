@@ -5,7 +5,22 @@ namespace jetway::router::topics {
 namespace {
 
 constexpr std::size_t queue_entry_bytes = 128;
-constexpr std::size_t spare_entries_max = 16'384;
+constexpr std::size_t spare_entries_max = 4'096;
+// The front of a longer queue has left the processor's cache.
+constexpr std::size_t cached_entries_max = 4'096;
+
+// Each step reads only what the call for the previous entry has fetched.
+void prefetch_after(std::list<QueueEntry>::iterator at, std::list<QueueEntry>::iterator end) {
+    for (const auto step : {&Message::prefetch_bytes, &Message::prefetch_fields}) {
+        if (++at == end || !at->message) {
+            return;
+        }
+        std::invoke(step, *at->message);
+    }
+    if (++at != end) {
+        __builtin_prefetch(&*at);
+    }
+}
 
 }  // namespace
 
@@ -32,9 +47,10 @@ void Queue::push(const MessagePtr& message, ReaderId reader, Missed missed) {
     const bool is_free = is_latest_ || (!entries_.empty() && entries_.back().message == message);
     std::list<Entry>& spare = context_.spare_entries;
     if (spare.empty()) {
-        spare.emplace_back();
+        entries_.emplace_back();
+    } else {
+        entries_.splice(entries_.end(), spare, spare.begin());
     }
-    entries_.splice(entries_.end(), spare, spare.begin());
     entries_.back() = {message, reader, missed, context_.now, is_free ? 0 : message->size()};
     largest_ = std::max(bytes_ == 0 ? 0 : largest_, entries_.back().bytes);
     bytes_ += entries_.back().bytes;
@@ -78,6 +94,9 @@ bool Queue::replace(const MessagePtr& message, ReaderId reader, Missed missed) {
 }
 
 Queue::Entry Queue::remove(Place place, Outcome outcome) {
+    if (entries_.size() > cached_entries_max) {
+        prefetch_after(place, entries_.end());
+    }
     Entry entry = std::move(*place);
     if (entry.message) {
         count(outcome);

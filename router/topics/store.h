@@ -102,13 +102,12 @@ public:
         }
     }
     void remove_evicted() {
-        const auto is_evicted = [](const Entry& entry) { return entry.message->is_evicted(); };
-        for (const Entry& entry : entries_) {
-            if (is_evicted(entry)) {
+        std::erase_if(entries_, [this](const Entry& entry) {
+            if (entry.message->is_evicted()) {
                 lose(entry);
             }
-        }
-        std::erase_if(entries_, is_evicted);
+            return entry.message->is_evicted();
+        });
     }
 
     // It has all messages after this serial, and after this time.
