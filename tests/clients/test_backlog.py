@@ -8,9 +8,12 @@ accounting.
 import itertools
 import os
 
-from tests.fixtures.backlog.flood import FloodMesh, FloodTestCase
+from jetway import blocking
+
+from tests.fixtures.backlog.flood import BatchSender, FloodMesh, FloodTestCase
 from tests.fixtures.backlog.stages import HANDLERS, STAGES, ClosingServe
 from tests.fixtures.harness import until
+from tests.fixtures.meshes.relayed_mesh import PATIENCE
 
 EVENTS = ("none", "restart", "close", "sigterm")
 
@@ -26,8 +29,31 @@ def combinations():
             yield receiver, handler, EVENTS[(row + column) % len(EVENTS)]
 
 
+def combinations_with_batches():
+    """A batch can't have hairpins."""
+    if os.environ.get("JETWAY_LONG"):
+        return itertools.product(["cpp"], [one for one in HANDLERS if one != "hairpin"], EVENTS, ["send_many"])
+    return ("cpp", "failing", "restart", "send_many"), ("cpp", "slow", "close", "send_many")
+
+
 class Backlog(FloodTestCase):
-    def check(self, receiver, handler, event):
+    def test_a_batch_of_tiny_messages_can_wait_in_the_routers(self):
+        mesh, got = FloodMesh(self.world), []
+        stage = self.world.stack.enter_context(blocking.Client(str(mesh.socket("receiver"))))
+        stage.serve("stage", lambda message: got.append(message.data))
+        sender, items = BatchSender(mesh, blocking, False), list(range(25_000))
+        until(lambda: mesh.knows("sender", "stage"), PATIENCE, "the stage")
+        self.assertFalse(mesh.routers["receiver"].end())
+        self.world.in_background(sender.client.request, "batches", items)
+        until(lambda: mesh.holds_senders("sender"), PATIENCE, "a held sender")
+        mesh.start("receiver")
+        until(lambda: len(got) == len(items) or sender.all_errors(), PATIENCE, "all messages", every=0.05)
+        self.assertEqual(set(sender.all_errors()), set())
+        self.assertTrue(got == items)
+
+    def check(self, receiver, handler, event, call="send"):
+        if call == "send_many":
+            self.sender_class = BatchSender
         stage = ClosingServe if (receiver, event) == ("serve", "close") else STAGES[receiver]
         self.flood(FloodMesh(self.world), stage, handler, event)
         begun, failed = len(self.stage.numbers("begun")), len(self.stage.numbers("failed"))
@@ -56,5 +82,5 @@ class Backlog(FloodTestCase):
         until(agrees, what=f"a ledger with {expected}", every=0.05)
 
 
-for combination in combinations():
+for combination in (*combinations(), *combinations_with_batches()):
     setattr(Backlog, "_".join(("test", *combination)), lambda self, words=combination: self.check(*words))

@@ -63,7 +63,7 @@ CLIENTS = [
 ]
 SANITIZED = [configuration("asan"), in_background(targets("asan", "program and tests", "all"))]
 MUTATIONS = [configuration("release"), in_background(targets("release", "mutations", "mutations"))]
-COSTS = [*program(), in_background(targets("release", "load generator", "jetway-compare-load"))]
+COSTS = [*program(), in_background(targets("release", "load generator", "jetway-compare-load", "jetway-library-load"))]
 BENCHMARKS = [*program(), in_background(targets("release", "benchmarks", "tests/bench/all"))]
 STATIC = [*program(), in_background(targets("release", "static file", "jetway_static"))]
 STATIC_ARM64 = build("static file for arm64", "scripts/build-arm64", "jetway_static")

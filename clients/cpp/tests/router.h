@@ -114,6 +114,7 @@ private:
             if (frame.kind == FrameKind::hello) {
                 const Value hello = Value::Map{{"address", from.address},
                                                {"topics", true},
+                                               {"backlog", true},
                                                {"limits", Value::Map{{"maxFrame", 16 << 20}}}};
                 write(from, FrameKind::hello, jetway::detail::pack(hello));
             } else if (frame.kind == FrameKind::ping) {
@@ -153,7 +154,7 @@ private:
 
     void deliver(const Connection& from, Value::Map envelope) {
         if (Value(envelope)["source"].is_nil()) {
-            envelope.emplace_back("source", from.address);
+            envelope.emplace(envelope.begin(), "source", from.address);
         }
         const auto destination = Value(envelope)["destination"].as<std::string>();
         for (const Connection& to : connections_) {

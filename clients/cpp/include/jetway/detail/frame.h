@@ -2,8 +2,10 @@
 #pragma once
 
 #include <algorithm>
+#include <memory>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "jetway/detail/msgpack.h"
 #include "jetway/envelope.h"
@@ -77,7 +79,7 @@ inline void write_frame(Bytes& to, FrameKind kind, const Bytes& body, std::uint8
 // The messages that follow an envelope directly, and differ from it only in their data. They stay
 // in their frames until a handler takes them, so their addresses and headers are never parsed.
 struct Followers {
-    Bytes frames;
+    std::shared_ptr<Bytes> frames;
     std::size_t begin = 0;  // the frames before it have been taken
     std::size_t count = 0;
     std::size_t bytes = 0;  // of their envelopes
@@ -145,8 +147,11 @@ public:
             frame += size;
             left -= size;
         }
-        followers.frames.assign(first, frame);
-        consume(followers.frames.size());
+        if (followers.count > 0) {
+            followers.frames = free_block();
+            followers.frames->assign(first, frame);
+            consume(followers.frames->size());
+        }
         return followers;
     }
 
@@ -155,6 +160,18 @@ private:
         const std::uint8_t* bytes = nullptr;
         std::size_t size = 0;
     };
+
+    // malloc would return freed blocks to the system, and each new one would cost page faults.
+    std::shared_ptr<Bytes> free_block() {
+        constexpr std::size_t blocks_max = 32;
+        for (const std::shared_ptr<Bytes>& block : blocks_) {
+            if (block.use_count() == 1) {
+                return block;
+            }
+        }
+        const auto block = std::make_shared<Bytes>();
+        return blocks_.size() < blocks_max ? blocks_.emplace_back(block) : block;
+    }
 
     // A frame that has begun in the buffer is completed there. The later ones are read in place.
     Span unread() {
@@ -190,6 +207,7 @@ private:
     Bytes buffer_;
     std::size_t begin_ = 0;  // what is before it has been read
     Span lent_;              // it follows the buffer
+    std::vector<std::shared_ptr<Bytes>> blocks_;
 };
 
 // An envelope whose `data` is still packed. So the thread that uses the data also unpacks it.
@@ -258,9 +276,8 @@ public:
         }
     }
     Incoming shift() {
-        Followers rest = std::exchange(followers, {});
         Incoming taken = *this;
-        followers = std::move(rest);
+        taken.followers = {};
         read_follower();
         return taken;
     }
@@ -284,7 +301,7 @@ private:
     }
 
     void read_follower() {
-        const std::uint8_t* frame = &followers.frames[followers.begin];
+        const std::uint8_t* frame = followers.frames->data() + followers.begin;
         const std::size_t size = frame_size(frame);
         body_.assign(frame + header_size + frame[7], frame + size);
         end_ = body_.size();
