@@ -12,6 +12,7 @@ import threading
 import unittest
 
 from tests.fixtures.harness import BINARY, TestCase, in_namespace, time_limit, until
+from tests.fixtures.meshes.direct_stream import DirectStream, direct_terminals
 from tests.fixtures.meshes.sites import Requests, SiteMesh, path, why_no_sites
 
 
@@ -41,11 +42,29 @@ class ThroughNat(TestCase):
 
     def test_nats_that_drop_unasked_packets(self):
         self.becomes_direct(self.two_sites("drop", "drop"))
+        DirectStream(self.mesh).await_carried_by("direct-store-streams")
         for router in self.mesh.routers.values():
             self.assertNotIn('"level":"warning"', router.text())
 
     def test_nats_that_answer_with_a_reset(self):
         self.becomes_direct(self.two_sites("reset", "reset", delay=0.01))
+        DirectStream(self.mesh).await_carried_by("direct-store-streams")
+
+    @unittest.skipUnless(os.environ.get("JETWAY_LONG"), "waits for three rounds of dials: set JETWAY_LONG=1")
+    @time_limit(120)
+    def test_streams_share_the_link_while_it_can_have_no_second_connection(self):
+        app = self.two_sites("drop", "drop")
+        stream, network = DirectStream(self.mesh), self.mesh.network
+        stream.await_carried_by("direct-store-streams")
+        host, port = direct_terminals(app)["direct-store"]["address"].removeprefix("tls://").split(":")
+        network.run("app", "nft", "--file", "-", input=f"""table ip block {{
+            chain arriving {{ type filter hook prerouting priority -300; ip saddr {host} tcp sport != {port} drop; }}
+        }}""")
+        stream.await_carried_by("direct-store")
+        stream.echo_until(lambda: app.ask("statistics")["direct"]["failedSecondConnections"], "a failed attempt")
+        network.unblock("app")
+        stream.await_carried_by("direct-store-streams")
+        self.assertEqual(app.ask("statistics")["direct"]["up"], 1)
 
     def test_nats_that_choose_random_ports_are_no_fault(self):
         self.stays_relayed(self.two_sites("random", "random"), "the NATs of both choose random ports")

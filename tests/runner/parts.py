@@ -156,7 +156,8 @@ def mixed_mesh(*releases: str) -> Iterator[Job]:
     files = [("tests/compat", "test_mixed_mesh.py"), ("tests/e2e/jobs", "test_operations_released.py"),
              ("tests/compat", "test_files_at_limits.py")]
     if "cf4f0be4" in releases:
-        files += [("tests/compat", "test_mixed_backlog.py"), ("tests/compat", "test_mixed_topics.py")]
+        files += [("tests/compat", "test_mixed_backlog.py"), ("tests/compat", "test_mixed_topics.py"),
+                  ("tests/compat", "test_mixed_direct.py")]
     if "faf240de" in releases:
         files += [("tests/compat", "test_mixed_confinement.py"), ("tests/compat", "test_mixed_standby.py")]
     if "ef14ef45" in releases:
