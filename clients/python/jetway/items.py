@@ -23,6 +23,7 @@ ARRAY_TYPE = 78  # of msgpack's extensions
 ITEM_SIZE_MAX = 2 << 30
 ARRAYS_MAX = 100_000
 INLINE_SIZE_MAX = 16 << 10
+DIRECT_SIZE_MIN = 128 << 10  # for shorter frames, a read for each costs more than a copy
 HUGE_PAGE = 2 << 20
 REUSE_BYTES = 512 << 20
 REUSE_TIME = 5.0
@@ -137,6 +138,12 @@ class _Frames:
         self._partial = bytearray()
         self._kind = 0  # while a header is read
         self._left = HEADER.size
+        self._size = 0  # of the current body
+
+    @property
+    def long_data_left(self) -> int:
+        """How many bytes of a long DATA frame come next."""
+        return self._left if self._kind == DATA and self._size >= DIRECT_SIZE_MIN else 0
 
     def feed(self, data: memoryview) -> None:
         while data:
@@ -155,7 +162,7 @@ class _Frames:
         self._kind, self._left = 0, HEADER.size
         if kind == 0:
             length, self._kind, _, _, pin = HEADER.unpack(body)
-            self._left = length - AFTER_LENGTH
+            self._left = self._size = length - AFTER_LENGTH
             if pin or not self._kind or not 0 < self._left <= 2 * PART_SIZE_MAX:
                 raise ValueError("a malformed frame")
         elif kind != DATA:
@@ -163,12 +170,14 @@ class _Frames:
 
 
 class ItemChannel(Channel, asyncio.BufferedProtocol):
-    """Carries messages with items. Their large parts are copied once, into their final place."""
+    """Carries messages with items. Their large parts are read into their final place, or copied there once."""
 
     def __init__(self, hello: dict[str, Any], broken_code: str) -> None:
         super().__init__(hello, broken_code)
         self.worker = ""  # its address; empty if it doesn't know maps
-        self._frames = _Frames(_Frames(self._fill, self._take_inner).feed, self._take)
+        self._inner_frames = _Frames(self._fill, self._take_inner)
+        self._frames = _Frames(self._inner_frames.feed, self._take)
+        self._in_place = 0  # so many bytes at the start of the current read need no copy
         self._read_buffer = memoryview(bytearray(32 << 10))
         self._messages: deque[tuple[dict[str, Any], int]] = deque()
         self._next: tuple[dict[str, Any], int] = {}, 0  # while its parts arrive
@@ -224,11 +233,22 @@ class ItemChannel(Channel, asyncio.BufferedProtocol):
         super().connection_made(transport)
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        return self._read_buffer
+        self._in_place = 0
+        if self._unfilled and not self._discards:
+            self._in_place = min(self._frames.long_data_left, self._inner_frames.long_data_left)
+        # The next header comes along, which saves a read. Later data overwrites it.
+        return self._unfilled[0][: self._in_place + HEADER.size] if self._in_place else self._read_buffer
 
     def buffer_updated(self, nbytes: int) -> None:
         try:
-            self._frames.feed(self._read_buffer[:nbytes])
+            if self._in_place:
+                data = self._unfilled[0][:nbytes]
+                rest = memoryview(bytes(data[self._in_place :]))
+                self._frames.feed(data[: self._in_place])
+                self._in_place = 0
+                self._frames.feed(rest)
+            else:
+                self._frames.feed(self._read_buffer[:nbytes])
         except (ValueError, TypeError, AttributeError, LookupError, OSError) as error:
             self._break(f"what came is not Jetway's protocol ({error})")
         if nbytes == len(self._read_buffer) < PIECE_SIZE // 2:
@@ -262,7 +282,9 @@ class ItemChannel(Channel, asyncio.BufferedProtocol):
         while data:
             place = self._unfilled.popleft()
             count = min(len(place), len(data))
-            place[:count], data = data[:count], data[count:]
+            if not self._in_place:
+                place[:count] = data[:count]
+            data = data[count:]
             if count < len(place):
                 self._unfilled.appendleft(place[count:])
         if not self._unfilled:
