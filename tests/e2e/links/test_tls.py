@@ -185,6 +185,24 @@ class Handshakes(Tls):
         weak = self.s_client("services", "-tls1_2", "-cipher", "AES128-GCM-SHA256", check=False)
         self.assertNotEqual(weak.returncode, 0)
 
+    def test_aes_128_is_preferred_and_other_suites_work(self):
+        self.mesh(["machine-a"])
+        self.assertIn("Cipher is TLS_AES_128_GCM_SHA256", self.s_client("services").text)
+        for suite in ("TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"):
+            self.assertIn(f"Cipher is {suite}", self.s_client("services", "-ciphersuites", suite).text)
+
+    def test_a_suite_that_the_host_forbids_stays_forbidden(self):
+        if b"libssl.so" not in BINARY.read_bytes():
+            self.skipTest("the static program reads no configuration of OpenSSL")
+        policy = self.world.write("openssl.cnf", "openssl_conf = a\n[a]\nssl_conf = b\n[b]\nsystem_default = c\n"
+                                                 "[c]\nCiphersuites = TLS_AES_256_GCM_SHA384\n")
+        file = self.deployment()
+        jetway_certs(file, self.certs)
+        self.world.routers(file, ["machine-a"], env={"OPENSSL_CONF": str(policy)})
+        self.assertIn("Cipher is TLS_AES_256_GCM_SHA384", self.s_client("services").text)
+        refused = self.s_client("services", "-ciphersuites", "TLS_AES_128_GCM_SHA256", check=False)
+        self.assertNotEqual(refused.returncode, 0)
+
     def test_no_renegotiation_no_compression_no_tickets(self):
         self.mesh(["machine-a"])
         text = self.s_client("services", "-tls1_2").text
