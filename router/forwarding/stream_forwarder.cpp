@@ -186,7 +186,7 @@ bool StreamForwarder::expedite(const Outgoing& frame, const envelope::Header& he
 
 streams::PathTraits StreamForwarder::path_to(std::string_view machine, bool is_protected) const {
     const Neighbour* next = paths_.for_stream(machine, is_protected);
-    const Connection* link = next != nullptr ? connections_.find(next->terminal) : nullptr;
+    const Connection* link = next != nullptr ? connections_.find(next->stream_terminal) : nullptr;
     if (link == nullptr) {
         return {};
     }

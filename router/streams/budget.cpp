@@ -14,6 +14,7 @@ constexpr std::size_t large_piece_bytes_max = std::size_t{256} << 10U;
 // Draining leaves the path idle for one base round trip, so it costs at most 2 % of the rate.
 constexpr int round_trips_between_drains = 50;
 constexpr base::Duration drain_interval_min = std::chrono::milliseconds(500);
+constexpr base::Duration loss_memory = std::chrono::seconds(30);
 // It is short, so that rare keystrokes cost a copy nothing.
 constexpr base::Duration interactive_time = std::chrono::milliseconds(10);
 // A smaller limit makes queries faster still, but a copy could no longer fill a gigabit network.
@@ -140,7 +141,11 @@ void Budget::on_loss(base::Instant now) {
     if (now < settled_at_) {
         return;
     }
-    bytes_ = ceiling_ = std::max(least, bytes_ / 2);
+    bytes_ = std::max(least, bytes_ / 2);
+    // A single gap also appears when frames move to another connection, and says nothing lasting.
+    if (ceiling_ < bytes_max_ || now < settled_at_ + loss_memory) {
+        ceiling_ = bytes_;
+    }
     needed_.fill(bytes_);
     settled_at_ = now + 2 * round_trip_;
 }

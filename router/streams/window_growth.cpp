@@ -10,7 +10,8 @@ void WindowGrowth::on_received(std::size_t bytes, base::Duration base_round_trip
         interval_ = std::min(base_round_trip, interval_max);
     }
     if (now - began_ >= interval_) {
-        previous_ = now - began_ < 2 * interval_ ? current_ : 0;
+        // It shrinks slowly, because TCP pauses after a loss, and when BBR measures the round trip.
+        previous_ = std::max(current_, previous_ - previous_ / 16);
         current_ = 0;
         began_ = now;
     }

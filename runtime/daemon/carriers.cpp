@@ -12,6 +12,10 @@ namespace {
 constexpr int most_rounds = 8;  // in one turn, because effects can cause new effects
 constexpr base::Duration slow_handshake_time = std::chrono::seconds(12);
 constexpr base::Duration slow_peer_ttl = std::chrono::minutes(1);
+// Every 10 s, BBR pauses for a round trip and 0.2 s. So a longer path gets it only after losses.
+constexpr base::Duration eager_bbr_round_trip_max = std::chrono::milliseconds(200);
+constexpr std::uint32_t bbr_retransmissions_min = 3;
+
 // A machine that is refused, such as a revoked one, tries again every second.
 bool is_repeated_by_peer(const base::Report& report) {
     return report.event == base::event::neighbour_refused &&
@@ -40,7 +44,8 @@ Carrier::Carrier(Carriers& owner, io::Loop& loop, router::TerminalId id, std::st
       stream_(std::move(stream)) {
     const router::Connection* connection = owner.router().connections().find(id);
     if (owner.router().options().bbr && connection != nullptr &&
-        connection->arrival.by != router::Entry::local_listener) {
+        connection->arrival.by != router::Entry::local_listener &&
+        connection->arrival.round_trip < eager_bbr_round_trip_max) {
         stream_->request_bbr();  // only now, because a route's `congctl` overrides it on connecting
     }
     stream_->set_handler(this);
@@ -51,7 +56,12 @@ void Carrier::write(terminal::OutputQueue& output) {
     if (stream_->busy() || !output.has_waiting()) {
         return;
     }
-    const terminal::Terminal& terminal = owner_.router().connections().find(id_)->terminal;
+    const router::Connection& connection = *owner_.router().connections().find(id_);
+    const terminal::Terminal& terminal = connection.terminal;
+    if (connection.tcp && connection.tcp->retransmitted >= bbr_retransmissions_min &&
+        owner_.router().options().bbr) {
+        stream_->request_bbr();
+    }
     if (keepalive_ != terminal.keepalive()) {
         keepalive_ = terminal.keepalive();
         stream_->keep_alive(static_cast<int>(keepalive_.count()));
