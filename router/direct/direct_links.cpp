@@ -22,6 +22,8 @@ constexpr base::Duration backlog_timeout = std::chrono::milliseconds(500);
 constexpr base::Duration race_period = std::chrono::seconds(3);
 constexpr int lost_periods_max = 2;
 constexpr std::uint64_t loaded_period_bytes = 48'000;
+// A link this long gets its second connection at once. A transfer would lose seconds by moving to it.
+constexpr base::Duration eager_round_trip_min = std::chrono::milliseconds(50);
 // A link that can't be a last path still outlasts the restart of a relay.
 constexpr base::Duration unrouted_timeout = std::chrono::seconds(10);
 
@@ -44,6 +46,21 @@ bool has_transfer(const Neighbour& direct, const Neighbour* tunnel) {
 std::uint64_t stream_bytes(const Traffic& traffic, std::string_view machine) {
     const Traffic::Link* counts = traffic.find_link(machine);
     return counts != nullptr ? counts->streams.sent.bytes + counts->streams.delivered.bytes : 0;
+}
+
+// True if the link's streams can have caused its delay. Their Budget bounds the queue on the line.
+// A PING can wait much longer behind their bytes in the socket, so TCP's round trip counts, too.
+bool streams_explain(const PathRace& race, const Neighbour& link,
+                     const ConnectionTable& connections) {
+    constexpr base::Duration slack = std::chrono::milliseconds(100);
+    const Connection* own = connections.find(link.terminal);
+    const Connection* second = connections.find(link.stream_terminal);
+    const std::optional<base::TcpStatistics>& tcp = (second != nullptr ? second : own)->tcp;
+    base::Duration delay = race.direct().value_or(base::Duration{});
+    if (tcp && tcp->round_trip > base::Duration{}) {
+        delay = std::min(delay, tcp->round_trip);
+    }
+    return delay <= 4 * own->terminal.round_trip().least() + slack;
 }
 
 }  // namespace
@@ -434,6 +451,9 @@ void DirectLinks::go_on_switching(Link& link, Neighbour& neighbour, Connection& 
 
 void DirectLinks::watch(Link& link, const Neighbour& neighbour, base::Instant now) {
     const std::string& machine = neighbour.machine;
+    if (neighbour.stream_terminal == 0 && neighbour.round_trip >= eager_round_trip_min) {
+        streams_.want(neighbour);
+    }
     const std::uint64_t carried =
         neighbour.forwarded + neighbour.envelopes_in + neighbour.reassembly.bytes();
     if (std::exchange(link.carried, carried) != carried || neighbour.kept_bytes() > 0) {
@@ -462,7 +482,8 @@ void DirectLinks::watch(Link& link, const Neighbour& neighbour, base::Instant no
         const std::uint64_t streamed = stream_bytes(of_.traffic, machine);
         // A large envelope makes the link look slow, and so do streams.
         const bool is_busy =
-            streamed - std::exchange(link.period_stream_bytes, streamed) > loaded_period_bytes ||
+            (streamed - std::exchange(link.period_stream_bytes, streamed) > loaded_period_bytes &&
+             streams_explain(link.race, neighbour, of_.connections)) ||
             neighbour.fair_queue.envelopes() > 0 ||
             has_transfer(neighbour, peering_.neighbours().tunnel_to(machine));
         const bool has_lost =
