@@ -12,9 +12,15 @@ namespace {
 constexpr int most_rounds = 8;  // in one turn, because effects can cause new effects
 constexpr base::Duration slow_handshake_time = std::chrono::seconds(12);
 constexpr base::Duration slow_peer_ttl = std::chrono::minutes(1);
-// Every 10 s, BBR pauses for a round trip and 0.2 s. So a longer path gets it only after losses.
+// Every 10 s, BBR pauses for a round trip and 0.2 s. So a longer path gets it only if it is lossy.
 constexpr base::Duration eager_bbr_round_trip_max = std::chrono::milliseconds(200);
 constexpr std::uint32_t bbr_retransmissions_min = 3;
+
+// True if packets were lost between two samples, although no queue was full.
+bool has_random_loss(const base::TcpStatistics& before, const base::TcpStatistics& now) {
+    return now.retransmitted > before.retransmitted && now.retransmitted >= bbr_retransmissions_min &&
+           std::max(before.round_trip, now.round_trip) < now.round_trip_min * 5 / 4;
+}
 
 // A machine that is refused, such as a revoked one, tries again every second.
 bool is_repeated_by_peer(const base::Report& report) {
@@ -56,12 +62,7 @@ void Carrier::write(terminal::OutputQueue& output) {
     if (stream_->busy() || !output.has_waiting()) {
         return;
     }
-    const router::Connection& connection = *owner_.router().connections().find(id_);
-    const terminal::Terminal& terminal = connection.terminal;
-    if (connection.tcp && connection.tcp->retransmitted >= bbr_retransmissions_min &&
-        owner_.router().options().bbr) {
-        stream_->request_bbr();
-    }
+    const terminal::Terminal& terminal = owner_.router().connections().find(id_)->terminal;
     if (keepalive_ != terminal.keepalive()) {
         keepalive_ = terminal.keepalive();
         stream_->keep_alive(static_cast<int>(keepalive_.count()));
@@ -76,6 +77,16 @@ void Carrier::write(terminal::OutputQueue& output) {
     chunks_.clear();
     unfinished_ = stream_->busy() ? before - done : 0;
     output.written(before - unfinished_);
+}
+
+base::TcpStatistics Carrier::sample_tcp() {
+    const base::TcpStatistics tcp = stream_->tcp_statistics();
+    const router::Connection* connection = owner_.router().connections().find(id_);
+    if (owner_.router().options().bbr && connection != nullptr && connection->tcp &&
+        has_random_loss(*connection->tcp, tcp)) {
+        stream_->request_bbr();
+    }
+    return tcp;
 }
 
 void Carrier::count_written(terminal::OutputQueue& output) {
@@ -133,8 +144,7 @@ Carriers::Carriers(io::Loop& loop, router::Router& router, OnReport on_report)
     loop_.on_quick_turn_end([this] { return end_turn_quickly(); });
     router_.set_tcp_sampler([this](router::TerminalId id) {
         const auto found = carriers_.find(id);
-        return found != carriers_.end() ? found->second->stream().tcp_statistics()
-                                        : base::TcpStatistics{};
+        return found != carriers_.end() ? found->second->sample_tcp() : base::TcpStatistics{};
     });
 }
 

@@ -36,6 +36,8 @@ public:
     // Tells the queue how far an unfinished write has come.
     void count_written(terminal::OutputQueue& output);
     const io::Stream& stream() const { return *stream_; }
+    // Also asks for BBR if the sample shows a lossy line.
+    base::TcpStatistics sample_tcp();
     // Stops reading, or starts again.
     void pause(bool paused);
     // Ends the connection after everything that is queued, with GOODBYE, has been written.
