@@ -36,7 +36,7 @@
 
 namespace {
 
-constexpr std::size_t mtu = 1500;
+constexpr std::size_t mtu_max = 65535;
 constexpr int packets_per_read = 256;
 constexpr double late_after = 0.010;
 constexpr double jitter_period = 0.100;
@@ -56,6 +56,7 @@ struct Profile {
     double loss;
     double stall;
     double stall_period;
+    double mtu = 1500;
 };
 
 struct Counters {
@@ -118,8 +119,8 @@ private:
     };
 
     void receive(double now) {
-        const double capacity = std::max(profile_.queue * profile_.bytes_per_second, double{mtu});
-        std::array<char, mtu> buffer{};
+        const double capacity = std::max(profile_.queue * profile_.bytes_per_second, profile_.mtu);
+        static std::array<char, mtu_max> buffer{};
         for (int count = 0; count < packets_per_read; ++count) {
             const ssize_t got = read(from_, buffer.data(), buffer.size());
             if (got <= 0) {
@@ -253,6 +254,7 @@ int main(int argc, char** argv) {
     add("--loss", profile.loss, "a probability")->check(CLI::Range(0.0, 1.0));
     add("--stall", profile.stall, "for how long the bottleneck sends nothing");
     add("--stall-period", profile.stall_period, "there is a stall in the middle of each");
+    add("--mtu", profile.mtu, "of the devices; the queue holds at least one such packet");
     CLI11_PARSE(app, argc, argv);
     if (profile.jitter > profile.round_trip || profile.stall > profile.stall_period) {
         errx(2, "--jitter must be at most --round-trip, and --stall at most --stall-period");
