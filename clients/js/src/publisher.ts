@@ -131,7 +131,7 @@ export class Publisher {
   }
 
   refuseAll(error: JetwayError): void {
-    this.#names.forEach((_, text) => this.refuse(text, error));
+    this.#names.forEach((_, text) => { this.refuse(text, error); });
   }
 
   /** The frames of the oldest batch. A message that was added before the router named its limit may be too large. */
@@ -187,7 +187,7 @@ export class Publisher {
     }
     if (this.#valuesBytes > VALUES_BYTES_MAX) { // a Map is slow to find its first key, so many go at once
       for (const oldest = this.#values.keys(); this.#valuesBytes > 0.95 * VALUES_BYTES_MAX && this.#values.size > 1;) {
-        this.#forget(oldest.next().value!);
+        this.#forget(oldest.next().value as string);
       }
     }
     return batch;
@@ -204,14 +204,14 @@ export class Publisher {
     let size = Infinity;
     for (const pair of pairs) {
       const reader = new Reader(pair);
-      const [text, { length }] = [reader.value() as string, reader.binary()!];
+      const [text, { length }] = [reader.value() as string, reader.binary() as Uint8Array];
       if (length > this.dataMax) {
         refused(nameIn(text), this.#tooLarge(text, length));
       } else if (size + pair.length > Math.min(BATCH_SIZE, this.dataMax)) {
         groups.push([pair]);
         size = pair.length;
       } else {
-        groups.at(-1)!.push(pair);
+        groups.at(-1)?.push(pair);
         size += pair.length;
       }
     }
@@ -224,7 +224,7 @@ export class Publisher {
 }
 
 function nameIn(topic: string): string {
-  return topic.split("/", 1)[0]!;
+  return topic.split("/", 1)[0] ?? "";
 }
 
 // Completes a frame that has `count` pairs behind the room for its head.

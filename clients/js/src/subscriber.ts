@@ -20,6 +20,7 @@ export interface SubscribeOptions {
 }
 
 /** A message from a subscription. */
+// biome-ignore lint/suspicious/noExplicitAny: the default of the other calls, too
 export interface TopicMessage<T = any> {
   topic: string;
   /** Null if the value is gone. Without `latest`, bytes of up to 4 KiB can share their `buffer` with other messages. */

@@ -22,6 +22,7 @@ const RESOLVED = Promise.resolve();
 const dispose: typeof Symbol.dispose = Symbol.dispose ?? Symbol.for("Symbol.dispose");
 
 /** The messages that match a filter. Read them with `for await`. Leaving that loop closes the subscription. */
+// biome-ignore lint/suspicious/noExplicitAny: the default of the other calls, too
 export interface Subscription<T = any> extends AsyncIterableIterator<TopicMessage<T>>, Disposable {
   /** How many messages routers have dropped because this subscriber or its line was too slow. */
   readonly dropped: number;
@@ -91,7 +92,7 @@ export class TopicCalls {
     const now = performance.now();
     this.#protocol.connect(now);
     const subscriber = this.#protocol.topics.subscribe(filter, { ...options }, now);
-    const abort = () => this.#close(subscriber, { error: signal!.reason });
+    const abort = () => this.#close(subscriber, { error: signal?.reason });
     signal?.addEventListener("abort", abort);
     const ended = new Promise<void>((resolve) => (subscriber.onEnd = resolve)).then(() => signal?.removeEventListener("abort", abort));
     this.#host.turn();
@@ -103,7 +104,10 @@ export class TopicCalls {
       return this.#iterate(subscriber); // without then(), or `await` would never end
     };
     let ready: Promise<Subscription> | undefined;
-    const then: PromiseLike<Subscription>["then"] = (resolve, reject) => (ready ??= untilReady()).then(resolve, reject);
+    const then: PromiseLike<Subscription>["then"] = (resolve, reject) => {
+      ready ??= untilReady();
+      return ready.then(resolve, reject);
+    };
     return Object.assign(this.#iterate(subscriber), { then });
   }
 
@@ -122,7 +126,7 @@ export class TopicCalls {
     if (this.#written === undefined) {
       this.#written = Sent.make();
       this.#protocol.topics.wait("written", this.#host.timeout(), now, (error) => this.#host.soon(() => {
-        void this.#settle(this.#written!, error);
+        if (this.#written) void this.#settle(this.#written, error);
         this.#written = undefined;
       }));
     }

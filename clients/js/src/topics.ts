@@ -124,7 +124,7 @@ export class Topics {
   }
 
   unsubscribeAll(): void {
-    this.#subscribers.forEach((subscriber) => this.unsubscribe(subscriber));
+    this.#subscribers.forEach((subscriber) => { this.unsubscribe(subscriber); });
   }
 
   /** Flushes once, so that a program that goes on publishing can still end. Returns true when that is over. */
@@ -145,7 +145,7 @@ export class Topics {
     const frames = [...this.#frames];
     this.unsubscribeAll();
     this.#frames = new Queue();
-    this.#waits.forEach(({ goal }, id) => this.#finish(id, goal === "written" ? undefined : error));
+    this.#waits.forEach(({ goal }, id) => { this.#finish(id, goal === "written" ? undefined : error); });
     this.#dropAll("link-lost", error.message);
     return frames;
   }
@@ -156,17 +156,17 @@ export class Topics {
     const isLate = this.#state !== "starting";
     this.#state = isSupported ? "up" : "unsupported";
     if (!isSupported) {
-      this.#subscribers.forEach((subscriber) => this.#end(subscriber, { error: unsupported() }));
+      this.#subscribers.forEach((subscriber) => { this.#end(subscriber, { error: unsupported() }); });
       this.refuse(unsupported());
       return;
     }
     this.#publisher.dataMax = Math.max(0, frameMax - FRAME_RESERVE);
-    this.#publisher.restore().forEach((bytes) => this.#frames.add(bytes));
+    this.#publisher.restore().forEach((bytes) => { this.#frames.add(bytes); });
     this.#reportDrops();
     if (isLate) {
       this.#resubscribeAfter = this.#publisher.added;
     } else {
-      this.#subscribers.forEach((subscriber) => subscriber.begin(false, this.#publisher.dataMax, now));
+      this.#subscribers.forEach((subscriber) => { subscriber.begin(false, this.#publisher.dataMax, now); });
     }
     this.#advance(now);
   }
@@ -174,8 +174,8 @@ export class Topics {
   /** The router doesn't take this client's topics at all. Subscriptions that have worked wait for another router. */
   refuse(error: JetwayError): void {
     const waiting = [...this.#waits.values()].filter(({ goal }) => goal === "accepted").length;
-    this.#subscribers.forEach((subscriber) => subscriber.wasActive || this.#end(subscriber, { error }));
-    this.#waits.forEach((_, id) => this.#finish(id, error));
+    this.#subscribers.forEach((subscriber) => { if (!subscriber.wasActive) this.#end(subscriber, { error }); });
+    this.#waits.forEach((_, id) => { this.#finish(id, error); });
     this.#dropAll(error.code, error.message, waiting);
     this.#publisher.refuseAll(error);
   }
@@ -196,8 +196,8 @@ export class Topics {
     this.#trim(now);
     this.#frames = new Queue();
     this.#synced = this.#publisher.removed;
-    this.#subscribers.forEach((subscriber) => (subscriber.isActive = false));
-    this.#waits.forEach((wait) => (wait.isSent = false));
+    this.#subscribers.forEach((subscriber) => { subscriber.isActive = false; });
+    this.#waits.forEach((wait) => { wait.isSent = false; });
     this.#advance(now);
   }
 
@@ -211,7 +211,7 @@ export class Topics {
     const pieces: Uint8Array[] = [];
     for (let size = 0; this.#frames.first !== undefined && (size === 0 || size + this.#frames.first.length <= WRITE_SIZE);) {
       size += this.#frames.first.length;
-      pieces.push(this.#frames.shift()!);
+      pieces.push(this.#frames.shift() as Uint8Array);
     }
     this.#isBatchDue = this.#frames.size === 0;
     return pieces.length > 1 ? join(pieces) : pieces[0];
@@ -273,16 +273,16 @@ export class Topics {
   }
 
   #takeBatch(): void {
-    this.#publisher.take((name, error) => this.#refused(name, error)).forEach((bytes) => this.#frames.add(bytes));
+    this.#publisher.take((name, error) => this.#refused(name, error)).forEach((bytes) => { this.#frames.add(bytes); });
   }
 
   // Does what has waited for messages to leave, or for another state.
   #advance(now: number): void {
     if (this.#isConnected && this.#publisher.removed >= (this.#resubscribeAfter ?? Infinity)) {
       this.#resubscribeAfter = undefined;
-      this.#subscribers.forEach((subscriber) => subscriber.isActive || subscriber.begin(true, this.#publisher.dataMax, now));
+      this.#subscribers.forEach((subscriber) => { subscriber.isActive || subscriber.begin(true, this.#publisher.dataMax, now); });
     }
-    this.#waits.forEach((wait, id) => this.#advanceWait(id, wait));
+    this.#waits.forEach((wait, id) => { this.#advanceWait(id, wait); });
   }
 
   #advanceWait(id: number, wait: Wait): void {

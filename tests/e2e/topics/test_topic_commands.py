@@ -53,7 +53,8 @@ class TopicCommands(TestCase):
         for process in plain, as_json, raw:
             self.await_exit(process)
         folder = self.world.folder
-        self.assertEqual((folder / "plain").read_text(), "temp/a: 21.5\ntemp/b: 1\ntemp/b: [2]\n" + "temp/c: <2 bytes>\n" * 2)
+        self.assertEqual((folder / "plain").read_text(),
+                         "temp/a: 21.5\ntemp/b: 1\ntemp/b: [2]\n" + "temp/c: <2 bytes>\n" * 2)
         self.assertEqual((folder / "raw").read_bytes(), b"21.5\n1\n[2]\n\xff\0\xff\0")
         self.assertEqual(json.loads((folder / "json").read_text().splitlines()[2]),
                          {"schema": "jetway.message/1", "topic": "temp/b", "source": "hub", "missed": 0, "gone": False,

@@ -114,6 +114,7 @@ class LeavingAgent(TopicMesh):
                  'seq -f %02000g 2000 | "$0" publish logs --lines'
         agent = self.world.process("agent", BINARY, "agent", "--", "sh", "-c", script, BINARY,
                                    env={"JETWAY_JOIN_TOKEN": self.invite("rented-*", "--ephemeral")})
+        agent.wanted = True
         read_until(recorder, "first")
         self.client("viewer").publish("go", True)
         self.assertEqual(agent.popen.wait(TIMEOUT), 0, agent.text())
