@@ -25,7 +25,7 @@ class Topics:
             topics, values = fields[::2], fields[1::2]
             if len(topics) != len(values) or not all(isinstance(data, bytes) for data in values):
                 raise ValueError(f"a `{verb}` without a bin for each topic")
-            return [[verb, topic, unpack(data)] for topic, data in zip(topics, values)]
+            return [[verb, topic, unpack(data)] for topic, data in zip(topics, values)]  # type: ignore[no-untyped-call]
         number = fields[0]
         if type(number) is not int or not 0 < number < 1 << 32:
             raise ValueError(f"a `{verb}` with the id {number!r}")
