@@ -176,6 +176,7 @@ def statements(source: str, marker: str) -> Iterator[tuple[str, str]]:
     """Each statement that begins in the first column, and the comment above it if that begins with `marker`."""
     for found in STATEMENT.finditer(source):
         comment = found["comment"] if found["comment"].startswith(marker) else ""
+        comment = re.sub(r"// biome-ignore .*\n", "", comment)
         yield found["code"].strip(), re.sub(r" ?\*/$|^(//|/\*\*| \*) ?", "", comment, flags=re.M).strip()
 
 
