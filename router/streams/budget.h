@@ -24,7 +24,7 @@
 
 namespace jetway::streams {
 
-// What the carrier knows of the path to a machine.
+// The carrier knows this about the path to a machine.
 struct PathTraits {
     bool has_bbr = false;             // on its first link
     std::size_t piece_bytes_max = 0;  // every router on it takes so many; 0 if that is unknown

@@ -60,7 +60,7 @@ public:
     bool is_gone() const { return is_gone_; }
     // A hash of its source and topic.
     std::uint64_t key() const;
-    // What it counts for limits.queue.
+    // So many bytes count for limits.queue.
     std::size_t size() const { return bytes_.size() + 64; }
     // Lets a connection or a stream send data() without a copy.
     static std::shared_ptr<base::Bytes> owner(const std::shared_ptr<Message>& message) {

@@ -1,4 +1,4 @@
-// What a router keeps for readers that come later: each topic's newest value, and a log.
+// A router keeps each topic's newest value, and a log, for readers that come later.
 #pragma once
 
 #include <algorithm>

@@ -1,4 +1,4 @@
-// What the two programs of tests/bench/libraries share. Their arguments are:
+// The two programs of tests/bench/libraries share this. Their arguments are:
 //
 //     ROLE ROUTER NAME BYTES WIDTH COUNTERS INDEX
 //

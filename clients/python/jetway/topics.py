@@ -57,7 +57,7 @@ class Topics:
         """Messages wait, and can't be written now."""
         return bool(self.outbox) and (bool(self._absence) or not self._is_connected)
 
-    # What the program wants. These methods raise JetwayError if they can't begin.
+    # The program calls these methods. They raise JetwayError if they can't begin.
 
     def publish(self, name: str, message: Publication, now: float, deadline: float, waiter: Any) -> Call:
         """The call ends when the message is written or kept, and for a new name when the router has accepted it."""

@@ -1,4 +1,4 @@
-// What a subscriber asks for, and what it gets.
+// The options and the messages of a subscription.
 #pragma once
 
 #include <cstdint>

@@ -9,7 +9,7 @@
 
 namespace jetway::detail {
 
-// What the users of one subscription share. The engine's mutex protects it.
+// The users of one subscription share this. The engine's mutex protects it.
 struct SubscriptionState {
     std::uint32_t id = 0;
     std::uint64_t dropped = 0;
