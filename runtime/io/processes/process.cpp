@@ -279,8 +279,9 @@ private:
     }
 
     void tell_line(From from) {
-        std::string line;
-        line.swap(from == From::out ? rest_of_out_ : rest_of_err_);
+        std::string& rest = from == From::out ? rest_of_out_ : rest_of_err_;
+        const std::string line = rest;
+        rest.clear();
         if (options_.on_line) {
             const auto on_line = options_.on_line;
             on_line(line, from);
