@@ -63,7 +63,9 @@ void request(const LibraryLoad& load, Client& client, const Value& data) {
 }
 
 void play(const LibraryLoad& load) {
-    Client client(load.router, patient());
+    Options options = patient();
+    options.batch_writes = load.name.starts_with("batched");
+    Client client(load.router, options);
     const Value data = Bytes(load.bytes);
     if (load.role == "count") {
         client.serve(load.name,

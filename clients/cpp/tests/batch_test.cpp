@@ -234,8 +234,10 @@ TEST_CASE("a child that is forked within a batch neither handles the rest, nor c
 TEST_CASE("an answer leaves while the next handler blocks") {
     constexpr std::size_t count = 200;
     const Router router;
-    Client service(router.path(), quiet());
-    Client caller(router.path(), quiet());
+    jetway::Options options = quiet();
+    options.batch_writes = true;
+    Client service(router.path(), options);
+    Client caller(router.path(), options);
     std::vector<std::promise<void>> answered(count);
     service.serve("step", [&](const Envelope& asked) {
         const auto i = asked.data.as<std::size_t>();

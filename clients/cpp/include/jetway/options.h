@@ -24,6 +24,9 @@ struct Options {
     std::function<void(int level, std::string_view message)> log;
     // How long run() goes on with its jobs after SIGTERM or SIGINT. Zero: until they are finished.
     Duration shutdown_timeout{};
+    // Lets run() write the results and requests of quick handlers and callbacks together. That is
+    // faster, but a crash can lose those of the last 2 ms.
+    bool batch_writes = false;
 };
 
 struct Serving {

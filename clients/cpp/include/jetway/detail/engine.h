@@ -190,7 +190,7 @@ public:
                 ++idle_threads_;
                 threads.emplace_back([this] { work_on_thread(); });
             } else if (!due_.empty() || has_job(Runner::main) || log_.has_lines()) {
-                if (!has_gathered_) {
+                if (options_.batch_writes && !has_gathered_) {
                     gatherer_ = std::this_thread::get_id();
                     gather_until_ = Clock::now() + gather_time;
                 }
@@ -648,7 +648,8 @@ private:
         const bool had_set_aside = inbox_.has_set_aside();
         Time next = services_.turn(now, [this] { wire_.flush(); });
         next = std::min({next, log_.flush(now), topics_.turn(now)});
-        if (std::exchange(arrivals_, 0) > 1 || has_gathered_) {  // see flush_or_gather()
+        const bool may_gather = std::exchange(arrivals_, 0) > 1 && options_.batch_writes;
+        if (may_gather || has_gathered_) {  // see flush_or_gather()
             next = std::min(next, now + write_delay_max);
         }
         has_gathered_ = false;
