@@ -193,7 +193,8 @@ streams::PathTraits StreamForwarder::path_to(std::string_view machine, bool is_p
     // We don't know the longest frame that a router behind a relay accepts.
     const std::size_t frame_max = next->machine == machine ? next->max_frame : 0;
     return {.has_bbr = link->tcp && link->tcp->bbr == base::TcpStatistics::Bbr::granted,
-            .piece_bytes_max = std::min(frame_max, options_.terminal.low_mark()) / 2};
+            .piece_bytes_max = std::min(frame_max, options_.terminal.low_mark()) / 2,
+.envelopes = next->forwarded + next->envelopes_in};
 }
 
 std::string_view StreamForwarder::own_address_to(std::string_view machine) const {

@@ -1,5 +1,6 @@
 #include "router/streams/budget.h"
 
+#include <bit>
 #include <utility>
 
 namespace jetway::streams {
@@ -21,11 +22,17 @@ constexpr base::Duration interactive_time = std::chrono::milliseconds(10);
 constexpr std::size_t interactive_bytes_min = std::size_t{64} << 10U;
 // On a longer path, that limit would be less than a gigabit network has in flight.
 constexpr base::Duration interactive_round_trip_max = std::chrono::microseconds(500);
+// Of the last eight rounds. A pool's occasional queries stay below it.
+constexpr int small_rounds_min = 3;
+constexpr std::size_t percent_beside_requests = 47;
 
 }  // namespace
 
 std::size_t Budget::limit() const {
-    if (has_headroom_) {
+    if (is_two_way_ && std::popcount(small_rounds_) >= small_rounds_min) {
+        return bytes_ / 100 * percent_beside_requests;
+    }
+    if (is_two_way_ && !interactive_until_) {
         return std::min(2 * bytes_, ceiling_);
     }
     if (!interactive_until_ || bytes_ <= interactive_bytes_min ||
@@ -40,8 +47,7 @@ std::size_t Budget::limit() const {
 
 void Budget::on_interactive(base::Instant now) {
     interactive_until_ = now + interactive_time;
-    interactive_at_ = now;
-    has_headroom_ = false;
+    small_rounds_ |= 1U;
 }
 
 std::size_t Budget::piece_bytes() const {
@@ -55,6 +61,7 @@ std::size_t Budget::piece_bytes() const {
 }
 
 void Budget::set_limits(const PathTraits& path, std::size_t spare_memory) {
+    small_rounds_ = static_cast<std::uint8_t>(2 * small_rounds_ + (path.envelopes != path_.envelopes ? 1 : 0));
     path_ = path;
     const bool has_recovered = ceiling_ == bytes_max_;
     bytes_max_ = std::max(most, spare_memory);
@@ -114,8 +121,10 @@ void Budget::end_round(std::size_t under_way, base::Instant now) {
     if (round_->reverse_bytes >= 4 * least) {
         two_way_until_ = now + 4 * round_trip_;
     }
-    has_headroom_ = path_.has_bbr && base_round_trip_ > tolerated && now < two_way_until_ &&
-                    now > interactive_at_ + 4 * round_trip_;
+    is_two_way_ = path_.has_bbr && base_round_trip_ > tolerated && now < two_way_until_;
+    if (is_two_way_ && needed_.front() > needed_.back() / 2 * 3) {
+        small_rounds_ = 0;  // the rate still grows, and must find its limit first
+    }
     const bool is_late = round_trip_ > target_delay();
     if (round_->found_no_queue) {
         // The base rises only if we would starve, and not because of the other end's queue. Otherwise
@@ -129,7 +138,8 @@ void Budget::end_round(std::size_t under_way, base::Instant now) {
     }
     if (round_->was_limited || is_late) {
         std::shift_right(needed_.begin(), needed_.end(), 1);
-        needed_.front() = needed_for(*round_, now);
+        // It sinks slowly, or the direction that has stumbled would lose its share of the delay.
+        needed_.front() = std::max(needed_for(*round_, now), is_two_way_ && !is_late ? bytes_ / 32 * 31 : 0);
         bytes_ = *std::max_element(needed_.begin(), needed_.end());
     }
     if (round_trip_ > 2 * base_round_trip_ + tolerated && now >= drain_at_) {

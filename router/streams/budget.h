@@ -14,10 +14,12 @@
 //
 // While bulk flows in both directions, the acknowledgements wait in the line's other queue. Then
 // twice the budget may be under way, but only with BBR: CUBIC would move it all into the line's queue.
+// Requests and keystrokes would wait in both queues, so beside them the budget shrinks instead.
 #pragma once
 
 #include <algorithm>
 #include <array>
+#include <cstdint>
 #include <optional>
 
 #include "base/time.h"
@@ -28,6 +30,7 @@ namespace jetway::streams {
 struct PathTraits {
     bool has_bbr = false;             // on its first link
     std::size_t piece_bytes_max = 0;  // every router on it takes so many; 0 if that is unknown
+    std::uint64_t envelopes = 0;      // how many its first link has carried, in both directions
 };
 
 class Budget {
@@ -96,9 +99,9 @@ private:
     std::size_t bytes_max_ = most;
     std::size_t ceiling_ = most;  // after a loss
     PathTraits path_;
-    bool has_headroom_ = false;  // more than `bytes_` may be under way
+    bool is_two_way_ = false;       // bulk flows in both directions, with BBR
+    std::uint8_t small_rounds_ = 0;  // a bit for each recent round that had envelopes or keystrokes
     base::Instant two_way_until_{};
-    base::Instant interactive_at_{};
     std::optional<Round> round_;  // it counts what is delivered until the next one begins
     base::Duration round_trip_{};
     base::Duration base_round_trip_{};

@@ -57,6 +57,28 @@ TEST_SUITE("streams.budget") {
         }
     }
 
+    TEST_CASE("beside steady requests, bulk in both directions gets less, and more again afterwards") {
+        base::Instant now{1'000s};
+        Budget budget = measured(now);
+        std::uint64_t envelopes = 0;
+        const auto run_rounds = [&](int count, std::uint64_t envelopes_in_each) {
+            for (int i = 0; i < count; ++i) {
+                budget.set_limits({.has_bbr = true, .envelopes = envelopes += envelopes_in_each}, 0);
+                budget.begin_round(1'000, now);
+                budget.on_reverse_traffic(100'000);
+                budget.on_received(100'000, budget.bytes(), now += 10ms);
+                budget.end_round(1'000, now);
+            }
+        };
+        run_rounds(8, 0);
+        run_rounds(1, 5);
+        CHECK(budget.allows_more(budget.bytes()));
+        run_rounds(4, 1);
+        CHECK_FALSE(budget.allows_more(budget.bytes() - 1));
+        run_rounds(8, 0);
+        CHECK(budget.allows_more(budget.bytes()));
+    }
+
     TEST_CASE("pieces are large only on a fast path that is known to take them") {
         const base::Instant now{1'000s};
         Budget budget = measured(now);
