@@ -22,6 +22,8 @@ render: Callable[[Any], bytes]
 resize: Callable[[Envelope], bytes]
 read_sensor: Callable[[], bytes]
 fetch: Callable[[Envelope], bytes]
+jpeg: bytes
+show: Callable[..., None]
 """
 
 
