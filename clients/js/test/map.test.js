@@ -205,22 +205,26 @@ test("a suspended caller loses its slot, and still gets its result", async (cont
   await assert.rejects(all(silentCall(client)), { code: "cancelled", message: /no item/ });
 });
 
-for (const [transfer, method] of [["input", "write"], ["result", "nextPart"]]) {
-  test(`a command runs once, although the router is killed amid its ${transfer}`, async (context) => {
+for (const [transfer, method] of [["input", "write"], ["result", "received"]]) {
+  test(`a command runs once, although the router restarts amid its ${transfer}`, async (context) => {
     const router = await Router.start(context, [], "[{name: work, policy: pool, wait: 1m}]");
     const worker = spawn(JETWAY, ["serve", "work", "--socket", router.socket, "--exec", "echo $JETWAY_DUPLICATE >>runs; cat"],
       { cwd: router.folder, stdio: "ignore" });
     context.after(() => worker.kill("SIGKILL"));
     const original = Channel.prototype[method];
     let bytes = 0;
+    let broken;
     let restart;
     context.mock.method(Channel.prototype, method, function (part) {
-      const result = original.call(this, part);
-      bytes += (part ?? result).length ?? 0;
-      restart ??= bytes > 12 << 20 ? router.kill().then(() => router.begin()) : undefined;
-      return result;
+      bytes += part.length ?? 0;
+      if (broken === undefined && bytes > 2 << 20) {
+        broken = this;
+        router.process.kill("SIGTERM");
+        restart = router.ended.then(() => router.begin());
+      }
+      return this === broken ? undefined : original.call(this, part);
     });
-    const input = Buffer.alloc(16 << 20, "abcdefg");
+    const input = Buffer.alloc(4 << 20, "abcdefg");
     const [output] = await all(router.client().map("work", [input]));
     await restart;
     assert.ok(input.equals(output));
