@@ -1,6 +1,7 @@
 """The loads of tests/bench/maps that run real programs while things break, and compare with a local run."""
 
 import contextlib
+import hashlib
 import os
 import re
 import shlex
@@ -17,10 +18,11 @@ from .processes import installed
 
 FFMPEG = 'ffmpeg -i "$JETWAY_IN" "$JETWAY_OUT"'
 RECIPE_INPUTS = 12
-# This stands before the real program in the workers' PATH. It counts the runs, and makes them take a while.
+WIDTH = 128  # at widths such as 96 and 160, the output of x264 with AVX-512 depends on uninitialized memory
+# This stands before the real program in the workers' PATH. It notes each run's input, and makes the run take a while.
 # The first run lasts through all faults.
 WRAPPER = """#!/bin/sh
-echo >>"$0.runs"
+sha256sum <"$JETWAY_IN" >>"$0.runs"
 if mkdir "$0.first" 2>/dev/null; then while [ -e "$0.hold" ]; do sleep 1; done; fi
 sleep 3
 exec {} "$@"
@@ -31,9 +33,9 @@ def videos(world: harness.World) -> bool:
     def finished() -> set[str]:
         return {path.stem for path in farm.out.glob("*")}
 
-    farm = Farm(world, 50)
+    farm, pattern = Farm(world, 50), f"testsrc2=d=1:s={WIDTH}x144"
     source, expected = world.folder / "source.mov", world.folder / "expected.mp4"
-    for words in ["-f", "lavfi", "-i", "testsrc2=d=1:s=160x120", "-c:v", "qtrle", source], ["-i", source, expected]:
+    for words in ["-f", "lavfi", "-i", pattern, "-c:v", "qtrle", source], ["-i", source, expected]:
         subprocess.check_call(["ffmpeg", "-v", "error", *words])
     for number in range(100):
         (farm.inputs / f"{number}.mov").write_bytes(source.read_bytes()[:5000 if number in (17, 71) else None])
@@ -68,7 +70,7 @@ class Recipe:
         farm.start([["env", f"PATH={wrapper.parent}:{folder}:/usr/bin:/bin", *words]] * 2, pool)
 
     def runs(self) -> int:
-        return self._runs.stat().st_size
+        return len(self._runs.read_text().splitlines())
 
     def outputs(self) -> int:
         return sum(1 for one in self._inputs for _ in self._out.rglob(f"{one.stem}*"))
@@ -83,9 +85,10 @@ class Recipe:
                            stdin=subprocess.DEVNULL, capture_output=True, check=True)
         is_equal = subprocess.call(["diff", "--recursive", "--brief", local, self._out]) == 0
         count = sum(path.is_file() for path in self._out.rglob("*"))
-        print(f"  {self._pool}: {self.runs()} runs for {len(self._inputs)} inputs, and {count} files that",
+        intact = sum(hashlib.sha256(one.read_bytes()).hexdigest() in self._runs.read_text() for one in self._inputs)
+        print(f"  {self._pool}: {self.runs()} runs for {intact} intact inputs, and {count} files that",
               "equal" if is_equal else "differ from", "a local run")
-        return is_equal and self.runs() == len(self._inputs)
+        return is_equal and self.runs() == intact == len(self._inputs)
 
 
 def paths_in_tree(root: Path, suffix: str) -> list[Path]:
@@ -98,8 +101,8 @@ def make_videos(root: Path) -> list[Path]:
     """Each is long enough for two segments."""
     paths = paths_in_tree(root, ".mov")
     for number, path in enumerate(paths):
-        subprocess.check_call(["ffmpeg", "-v", "error", "-f", "lavfi", "-i", f"testsrc2=d=11:s=96x64,hue={30 * number}",
-                               "-c:v", "mjpeg", "-q:v", "2", path])
+        pattern = f"testsrc2=d=11:s={WIDTH}x64,hue={30 * number}"
+        subprocess.check_call(["ffmpeg", "-v", "error", "-f", "lavfi", "-i", pattern, "-c:v", "mjpeg", "-q", "3", path])
     return paths
 
 
