@@ -130,9 +130,12 @@ void find_topic_troubles(const RouterAnswers& router, std::vector<Finding>& foun
         if (const std::uint64_t age = number_at(row, "problemMs"); age >= lasting_problem_ms) {
             const std::string want = text_at(row, "filter") + " from " + text_at(row, "source");
             const std::string problem = text_at(row, "problem");
-            warn(
-                "its subscribers have not got " + want + " for " + format_age(age) + ": " + problem,
-                want + " " + problem);
+            warn("its subscribers have not got " + std::string(want)
+                                                       .append(" for ")
+                                                       .append(format_age(age))
+                                                       .append(": ")
+                                                       .append(problem),
+                 std::string(want).append(" ").append(problem));
             found.back().is_denied_call = problem.starts_with("forbidden");
         }
     }

@@ -25,7 +25,7 @@ public:
         const auto size = static_cast<std::uint32_t>(std::min<std::size_t>(text.size(), 1'024));
         pack.pack_str(size);
         if (size > 0) {
-            pack.pack_str_body(text.data(), size);
+            pack.pack_str_body(&text.front(), size);
         }
     }
     void data(std::optional<base::ByteView> bytes) {

@@ -205,14 +205,14 @@ void Reader::on_sent(const Message& message) {
     }
 }
 
-std::optional<std::size_t> Outlet::add_reader(ReaderId id, std::shared_ptr<Flow> flow,
+std::optional<std::size_t> Outlet::add_reader(ReaderId id, const std::shared_ptr<Flow>& flow,
                                               const Start& start) {
     Quota::Lease lease = context_.take_places(holder_, flow->readers.empty() ? places_of_flow : 1);
     if (!lease) {
         return std::nullopt;
     }
     Reader& reader =
-        readers_.try_emplace(id, *this, id, std::move(flow), start, std::move(lease)).first->second;
+        readers_.try_emplace(id, *this, id, flow, start, std::move(lease)).first->second;
     return is_latest_ ? reader.on_horizon() : reader.replay_log();
 }
 

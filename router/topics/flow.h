@@ -122,7 +122,7 @@ public:
           is_latest_(is_latest) {}
 
     // Returns about how many stored messages it has to look at, or nothing if there is no place.
-    std::optional<std::size_t> add_reader(ReaderId id, std::shared_ptr<Flow> flow,
+    std::optional<std::size_t> add_reader(ReaderId id, const std::shared_ptr<Flow>& flow,
                                           const Start& start);
     // Destroys the reader, and perhaps its flow.
     virtual void end_reader(Reader& reader, const base::Error& why) = 0;

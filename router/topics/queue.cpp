@@ -12,7 +12,8 @@ constexpr std::size_t cached_entries_max = 4'096;
 // Each step reads only what the call for the previous entry has fetched.
 void prefetch_after(std::list<QueueEntry>::iterator at, std::list<QueueEntry>::iterator end) {
     for (const auto step : {&Message::prefetch_bytes, &Message::prefetch_fields}) {
-        if (++at == end || !at->message) {
+        ++at;
+        if (at == end || !at->message) {
             return;
         }
         std::invoke(step, *at->message);

@@ -12,6 +12,7 @@ constexpr base::Duration first_want_retry = std::chrono::milliseconds(100);
 constexpr int want_retry_doublings = 5;
 // A new rule or role reaches the two routers at different times.
 constexpr int denials_tolerated = 3;
+constexpr std::size_t left_incarnations_max = 4;
 
 }  // namespace
 
@@ -91,11 +92,22 @@ void RemoteFlow::follow_incarnation(const envelope::Catalog& catalog) {
     }
     cancel_want();
     end_readers(true, {"no-route", interest.source + " has restarted"});
+    if (highest_serial_ != 0 && !interest.is_latest) {
+        left_at_.emplace(left_at_.begin(), incarnation, highest_serial_);
+        left_at_.resize(std::min(left_at_.size(), left_incarnations_max));
+    }
     incarnation = present;
     origin = std::make_shared<const Origin>(Origin{interest.source, present, interest.source});
     store->log.trim(0, base::never);
     store->log.lost_serial = highest_serial_ = horizon = 0;
     store->log.lost_at = began_at_;
+    if (const auto left = std::ranges::find_if(
+            left_at_, [present](const auto& one) { return one.first == present; });
+        left != left_at_.end()) {
+        store->log.lost_serial = highest_serial_ = left->second;
+        store->log.lost_at = context_.now;
+        left_at_.erase(left);
+    }
     restored_at_ = context_.now + gone_after;
     retry_at_ = base::Instant::min();
     failures_ = 0;

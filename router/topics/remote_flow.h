@@ -95,6 +95,8 @@ private:
     bool is_protected_ = false;    // once it is, its store is never relayed
     bool is_incomplete_ = false;   // values were evicted
     bool awaits_horizon_ = false;  // the first one of this want
+    // The last serials of earlier incarnations. One returns if a twin or a liar had displaced it.
+    std::vector<std::pair<std::uint64_t, std::uint64_t>> left_at_;
     std::string refusing_relay_;
     std::string problem_;
     base::Instant problem_since_{};

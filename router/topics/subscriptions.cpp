@@ -45,7 +45,7 @@ public:
                 ? all_.publications_.flow(filter(), is_latest_)
                 : all_.sources_.for_subscriber({source, filter(), is_latest_, request_.is_direct},
                                                start);
-        if (add_reader(++reader_count_, std::move(flow), start)) {
+        if (add_reader(++reader_count_, flow, start)) {
             by_source_[source] = reader_count_;
         } else {
             end(context_.no_place());

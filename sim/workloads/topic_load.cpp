@@ -170,7 +170,7 @@ std::string TopicLoad::wrong_with_order(Subscriber& subscriber, const Publisher&
         return message.missed.value_or(0) < message.number ? "" : "but there were fewer";
     }
     const Message& last = found->second;
-    const std::string after = "after " + std::to_string(last.number);
+    std::string after = "after " + std::to_string(last.number);
     const bool has_waited = subscriber.was_frozen || subscriber.wanted.pace > base::Duration{};
     const bool is_same_epoch = last.epoch == publisher.client.epoch();
     if (message.number <= last.number) {

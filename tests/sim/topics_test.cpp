@@ -152,6 +152,25 @@ TEST_SUITE("sim.topics") {
         CHECK(std::ranges::is_sorted(display.got, {}, &TopicClient::Message::number));
     }
 
+    TEST_CASE("no message is repeated after a clone has displaced its publisher") {
+        Mesh mesh(Scenario::linked(3, {{1, 0}, {2, 1}}));
+        TopicClient& camera = mesh.publisher(0);
+        const Viewer& recorder = mesh.viewer(2, {"video/*"});
+        mesh.film(camera, "video/door", 20);
+        mesh.world.cut(0);
+        mesh.pass(seconds(2));
+        const HostId clone = mesh.world.add_twin(0, 2);
+        mesh.world.start(clone, std::uint64_t{1} << 50U);
+        mesh.pass(seconds(1));
+        mesh.world.crash(clone, false);
+        mesh.world.mend(0);
+        mesh.pass(seconds(10));
+        mesh.film(camera, "video/door", 20);
+        mesh.pass(seconds(30));
+        CHECK(recorder.got.size() == 40);
+        CHECK(std::ranges::is_sorted(recorder.got, {}, &TopicClient::Message::number));
+    }
+
     TEST_CASE("a frozen subscriber gets the final value, and then learns that it is gone") {
         Mesh mesh(star());
         TopicClient& camera = mesh.publisher(0);

@@ -212,6 +212,7 @@ private:
 
     bool receive(Time deadline, int interrupt) {
         while (true) {
+            // NOLINTNEXTLINE(clang-analyzer-unix.BlockInCriticalSection): the socket is non-blocking
             const ssize_t count = ::recv(socket_.get(), buffer_.data(), buffer_.size(), 0);
             if (count > 0) {
                 outer_.add(buffer_.data(), static_cast<std::size_t>(count));
