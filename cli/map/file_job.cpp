@@ -16,6 +16,7 @@ constexpr base::Duration kept_item_timeout = std::chrono::hours(1);
 constexpr base::Duration item_ack_interval = std::chrono::milliseconds(30);
 // A caller's hang-up can look like an outage. Its CANCEL then follows within this time.
 constexpr base::Duration hang_up_cancel_delay = std::chrono::seconds(2);
+constexpr base::Duration stale_cancel_delay = std::chrono::seconds(10);  // after a resumption
 
 }  // namespace
 
@@ -281,7 +282,9 @@ void FileJob::give_back() {
 
 // After an outage, the caller's router cancels the requests that it has given up meanwhile.
 void FileJob::cancel() {
-    if (worker_.loop.now() - hang_up_cancel_delay < outage_at_) {
+    const base::Instant now = worker_.loop.now();
+    if (now - hang_up_cancel_delay < outage_at_ ||
+        (channel_->is_open() && now >= active_at_ + stale_cancel_delay)) {
         break_off({"cancelled", "the caller has cancelled"});
     }
 }

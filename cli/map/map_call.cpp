@@ -105,6 +105,7 @@ void MapCall::on_hello(const std::string& address) {
         error = {"unsupported",
                  "a worker doesn't know maps: it needs `jetway serve`, or the Python or JavaScript "
                  "library, of 0.4.0 or later"};
+        channel_->stop_reading();
         enter(Phase::unable);
     }
 }

@@ -45,6 +45,8 @@ public:
     // Ends this direction after all that was sent.
     void end(std::optional<base::Error> error = {});
     bool has_sent_all() const { return has_ended_ && !parts_.busy(); }
+    // Keeps the stream open, whatever the other end says from now on.
+    void stop_reading() { parts_.stop_reading(); }
     bool is_open() const { return parts_.is_open(); }
     // True if the path or a router has closed it, and not the other program.
     bool is_outage(const base::Error& why) const;

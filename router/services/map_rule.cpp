@@ -65,7 +65,8 @@ bool MapRule::may_run(const Item& item, const std::string& worker, base::Instant
                now >= first_joined_at_ + map_retry_pause;
     }
     const auto is_better = [&item](const auto& one) {
-        return one.second.calls > 0 && is_untried(item, one.first);
+        return one.second.calls > 0 && one.second.failures_in_row < failures_in_row_max &&
+               is_untried(item, one.first);
     };
     return now >= item.retry_at && std::ranges::none_of(workers_, is_better) &&
            (item.excused_at.empty() || !has_sound_worker(item, now));

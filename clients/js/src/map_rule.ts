@@ -76,8 +76,9 @@ export class MapRule {
     if (item.isUntried(worker)) { // at the start, the sound workers get time to show up
       return this.#known(worker).failuresInRow < FAILURES_IN_ROW_MAX || now >= this.#firstJoinedAt + RETRY_PAUSE;
     }
-    return now >= item.retryAt && ![...this.#workers].some(([address, { calls }]) => calls > 0 && item.isUntried(address))
-      && (item.excusedAt.length === 0 || !this.#hasSoundWorker(item, now));
+    const hasBetter = () => [...this.#workers].some(([address, { calls, failuresInRow }]) =>
+      calls > 0 && failuresInRow < FAILURES_IN_ROW_MAX && item.isUntried(address));
+    return now >= item.retryAt && !hasBetter() && (item.excusedAt.length === 0 || !this.#hasSoundWorker(item, now));
   }
 
   /** onEnded() must follow. */

@@ -82,7 +82,8 @@ class MapRule:
             is_failing = self._workers[worker].failures_in_row >= FAILURES_IN_ROW_MAX
             return not is_failing or now >= self._first_joined_at + RETRY_PAUSE
         return (now >= item.retry_at
-                and not any(known.calls and item.is_new_to(address) for address, known in self._workers.items())
+                and not any(known.calls and known.failures_in_row < FAILURES_IN_ROW_MAX and item.is_new_to(address)
+                            for address, known in self._workers.items())
                 and not (item.excused_at and self._has_sound_worker(item, now)))
 
     def on_placed(self, item: History, worker: str) -> None:

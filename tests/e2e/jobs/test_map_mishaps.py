@@ -55,7 +55,8 @@ class Outputs(GatedMesh):
         done = self.at("hub", "map", "work", stdin=f"a\n{'x' * 2**21}\nbc\n")
         self.fails(done, 2, "more than 1 MiB")
         self.assertEqual(done.stdout, "1\n2\n")
-        self.fails(self.at("hub", "map", "work", inside=["sh", "-c", 'echo a | iconv -t UTF-16 | "$@"', "-"]), 2, "UTF-16")
+        done = self.at("hub", "map", "work", inside=["sh", "-c", 'echo a | iconv -t UTF-16 | "$@"', "-"])
+        self.fails(done, 2, "UTF-16")
 
     def test_an_input_that_grows_runs_again(self):
         self.write({"a": b"half"})
