@@ -122,6 +122,15 @@ public:
         is_aborted_ = true;
         ::shutdown(socket_.get(), SHUT_RDWR);
     }
+    // Drops a part if one has come, and never waits. Returns false once the stream has ended or broken.
+    bool skip_part() {
+        try {
+            Frame frame;
+            return next_inner(frame, Time::min(), -1) || !heard_end_;
+        } catch (const JetwayError&) {
+            return false;
+        }
+    }
     bool has_heard_end() const { return heard_end_; }
     bool is_broken() const {
 #ifdef POLLRDHUP
@@ -203,6 +212,7 @@ private:
 
     bool receive(Time deadline, int interrupt) {
         while (true) {
+            // NOLINTNEXTLINE(clang-analyzer-unix.BlockInCriticalSection): the socket is non-blocking
             const ssize_t count = ::recv(socket_.get(), buffer_.data(), buffer_.size(), 0);
             if (count > 0) {
                 outer_.add(buffer_.data(), static_cast<std::size_t>(count));
