@@ -78,8 +78,7 @@ public:
         constexpr bool answers_later = std::is_invocable_v<Function&, const Envelope&, Answer>;
         const bool has_threads =
             !answers_later && (serving.concurrency > 1 || takes_stream<Function>());
-        engine().serve(entry, {wrap(std::move(handler)), answers_later, takes_stream<Function>()},
-                       serving.concurrency,
+        engine().serve(entry, {wrap(std::move(handler)), answers_later}, serving.concurrency,
                        has_threads ? detail::Runner::threads : detail::Runner::main);
     }
 
