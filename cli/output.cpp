@@ -91,11 +91,15 @@ void print_error(std::string_view text) {
 std::string indented_lines(std::string_view text, std::string_view indent) {
     std::string lines;
     while (!text.empty()) {
-        const std::string_view line = text.substr(0, text.find_first_of("\r\n"));
-        text.remove_prefix(std::min(text.size(), line.size() + 1));
-        if (!line.empty()) {
-            lines.append(indent).append(console::printable(line)).append("\n");
+        std::string_view line = text.substr(0, text.find_first_of("\r\n"));
+        text.remove_prefix(line.size());
+        text.remove_prefix(text.starts_with("\r\n") ? 2 : std::min<std::size_t>(text.size(), 1));
+        lines += line.empty() ? "" : indent;
+        for (std::size_t tab = 0; (tab = line.find('\t')) != std::string_view::npos;
+             line.remove_prefix(tab + 1)) {
+            lines.append(console::printable(line.substr(0, tab))).append("\t");
         }
+        lines.append(console::printable(line)).append("\n");
     }
     return lines;
 }

@@ -50,4 +50,13 @@ void append_cancel_for_service(base::Bytes& to, const Cancel& cancel) {
     Packer(to).map(2).text("source").text(cancel.address).text("id").raw(cancel.id);
 }
 
+std::optional<RequestKey> read_renew(base::ByteView body) {
+    std::string_view source;
+    const base::ByteView id = find_id(body);
+    if (id.empty() || !Cursor(find_value(body, "source")).read_text(source)) {
+        return std::nullopt;
+    }
+    return RequestKey(source, id);
+}
+
 }  // namespace jetway::envelope

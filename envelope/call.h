@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "base/bytes.h"
+#include "envelope/request_key.h"
 
 namespace jetway::envelope {
 
@@ -29,5 +30,8 @@ struct Cancel {
 };
 std::optional<Cancel> read_cancel_of_client(base::ByteView body);
 void append_cancel_for_service(base::Bytes& to, const Cancel& cancel);
+
+// Reads the body of a RENEW. The key points into it.
+std::optional<RequestKey> read_renew(base::ByteView body);
 
 }  // namespace jetway::envelope

@@ -41,6 +41,7 @@ enum class Kind : std::uint8_t {
     backlog = 23,
     discard = 24,
     topic = 25,
+    renew = 26,
 };
 
 namespace flag {

@@ -97,6 +97,7 @@ std::string write_handover(const Handover& handover) {
         all["jobs"][i]["attempt"] = handover.jobs[i].attempt;
         all["jobs"][i]["is_orphan"] = handover.jobs[i].is_unclaimed;
         all["jobs"][i]["job_id"] = handover.jobs[i].job_id;
+        all["jobs"][i]["renewed_after"] = handover.jobs[i].renewed_after;
     }
     for (std::size_t i = 0; i < handover.envelopes.size(); ++i) {
         all["envelopes"][i]["job"] = handover.envelopes[i].job;
@@ -119,6 +120,8 @@ std::optional<Handover> read_handover(const std::string& bytes) {
             handover.jobs[i].attempt = all.at("jobs").at(i).value("attempt", JobId{0});
             handover.jobs[i].is_unclaimed = all.at("jobs").at(i).value("is_orphan", false);
             handover.jobs[i].job_id = all.at("jobs").at(i).value("job_id", JobId{0});
+            handover.jobs[i].renewed_after =
+                all.at("jobs").at(i).value("renewed_after", base::Duration{});
         }
         for (std::size_t i = 0; i < handover.envelopes.size(); ++i) {
             handover.envelopes[i].job = all.at("envelopes").at(i).value("job", JobId{0});

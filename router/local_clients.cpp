@@ -199,6 +199,14 @@ void LocalClients::on_cancel(Connection& connection, base::ByteView body) {
     }
 }
 
+void LocalClients::on_renew(Connection& connection, base::ByteView body) {
+    if (const std::optional<envelope::RequestKey> request = envelope::read_renew(body)) {
+        of_.calls.pools().running().jobs().renew(*request, connection.terminal.id(), of_.now);
+    } else {
+        ++connection.terminal.counters().skipped;
+    }
+}
+
 void LocalClients::on_attach(Connection& connection, base::ByteView body) {
     const std::size_t most = of_.options.terminal.services;
     base::Result<std::vector<envelope::ServiceEntry>> services =

@@ -53,6 +53,7 @@ public:
     void on_work(Connection& connection, base::ByteView body);
     void on_backlog(Connection& connection, base::ByteView body);
     void on_discard(Connection& connection, base::ByteView body);
+    void on_renew(Connection& connection, base::ByteView body);
 
     // For a drain: asks the clients with a session what they are working on.
     void ask_for_work();

@@ -506,6 +506,9 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
         case Kind::cancel:
             clients_.on_cancel(connection, frame.body);
             break;
+        case Kind::renew:
+            clients_.on_renew(connection, frame.body);
+            break;
         case Kind::work:
             clients_.on_work(connection, frame.body);
             break;

@@ -4,6 +4,7 @@
 
 #include "sim/checks/recovery.h"
 #include "sim/faults/faults.h"
+#include "sim/workloads/map_batch.h"
 #include "sim/workloads/message_load.h"
 #include "sim/workloads/pipeline.h"
 #include "sim/workloads/servers.h"
@@ -370,6 +371,12 @@ Outcome run(std::uint64_t seed, const RunOptions& options) {
             !pipeline.violation.empty()) {
             outcome.violation = std::move(pipeline.violation);
             outcome.story = std::move(pipeline.story);
+        }
+    }
+    if (outcome.violation.empty() && seed % 2 == 1 && options.works.empty()) {
+        if (MapBatchOutcome map = run_map_batch(seed, options.story); !map.violation.empty()) {
+            outcome.violation = std::move(map.violation);
+            outcome.story = std::move(map.story);
         }
     }
     return outcome;

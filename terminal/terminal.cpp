@@ -171,6 +171,7 @@ bool Terminal::wants(Kind kind) const {
         case Kind::backlog:
         case Kind::discard:
         case Kind::topic:
+        case Kind::renew:
             return !is_router();
         default:
             return false;

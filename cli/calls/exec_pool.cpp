@@ -15,7 +15,7 @@ constexpr base::Duration own_signal_timeout = std::chrono::milliseconds(250);
 
 constexpr std::size_t error_tail_bytes = 4'096;
 
-// The result is UTF-8, and has no control character but the newline.
+// The result is UTF-8, and has no control character but the newline and the tab.
 std::string printable_tail(std::string_view text) {
     std::string lines = indented_lines(text, "");
     std::size_t cut = lines.size() - std::min(lines.size(), error_tail_bytes);
@@ -48,6 +48,8 @@ void ExecPool::start(std::uint64_t number, Job job) {
     io::SpawnOptions spawn;
     spawn.args = {"/bin/sh", "-c", options_.command};
     spawn.environment = std::move(job.environment);
+    const std::size_t slot = freed_slots_.empty() ? running_.size() : *freed_slots_.begin();
+    spawn.environment.emplace_back("JETWAY_SLOT", std::to_string(slot));
     spawn.stdio =
         is_streamed ? io::SpawnOptions::Stdio::sockets : io::SpawnOptions::Stdio::exchange;
     spawn.input_socket = job.input_socket;
@@ -73,6 +75,8 @@ void ExecPool::start(std::uint64_t number, Job job) {
         return;
     }
     Running& running = running_[number];
+    running.slot = slot;
+    freed_slots_.erase(slot);
     running.errors = std::move(errors);
     running.on_done = std::move(job.on_done);
     running.process = std::move(process.value());
@@ -117,6 +121,7 @@ void ExecPool::finished(std::uint64_t number, int status, int signal) {
     // Removed first, because on_done may start the next job.
     const Running job = std::move(found->second);
     running_.erase(found);
+    freed_slots_.insert(job.slot);
     if (job.errors) {
         job.errors->on_read(job.errors->pipe.take_rest(), nullptr);
         detail_ = {io::host_name(), printable_tail(job.errors->text)};

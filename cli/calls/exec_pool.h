@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -71,6 +72,7 @@ private:
         std::string text;
     };
     struct Running {
+        std::size_t slot = 0;  // the lowest number that no other command had
         std::unique_ptr<ErrorTail> errors;
         OnDone on_done;
         std::optional<base::Error> ended_by;
@@ -87,6 +89,7 @@ private:
     ExecOptions options_;
     client::FailureDetail detail_;
     std::uint64_t next_ = 1;
+    std::set<std::size_t> freed_slots_;
     std::map<std::uint64_t, Running> running_;
 };
 

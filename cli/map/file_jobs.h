@@ -1,17 +1,12 @@
-// FileJobs: runs the command of `jetway serve` on temporary files, for `--files` and for the items of a map.
-//
-//     receiving ──► ready ──► running ──► sending
+// FileJobs: shares the slots of `jetway serve` among its FileJobs, for `--files` and for the items of a map.
 //
 // With `--files`, a job gives its slot back to the pool when its command starts. So the next input
 // arrives meanwhile, but only after idle workers have had their turn.
 #pragma once
 
-#include <map>
+#include <list>
 
-#include "cli/calls/exec_pool.h"
-#include "cli/map/map_channel.h"
-#include "cli/map/scratch_folder.h"
-#include "runtime/client/service_dialler.h"
+#include "cli/map/file_job.h"
 
 namespace jetway::cli {
 
@@ -20,7 +15,7 @@ public:
     struct Options {
         envelope::ServiceEntry service;
         int jobs = 1;
-        bool has_paths = false;  // otherwise the files are the command's stdin and stdout
+        bool has_paths = false;
     };
 
     // The references are borrowed.
@@ -34,49 +29,19 @@ public:
     void stop();
 
 private:
-    enum class Phase : std::uint8_t { empty, receiving, ready, running, sending, over };
-    struct Job {
-        std::uint64_t number = 0;
-        ExecPool::Job command{};
-        bool is_streamed = false;
-        bool is_item = false;  // of a map
-        Phase phase = Phase::empty;
-        base::Instant since{};
-        std::unique_ptr<client::ServiceDialler> dialler{};
-        std::unique_ptr<MapChannel> channel{};
-        std::string folder{};
-        std::string input_path{};
-        std::string output_path{};
-        std::unique_ptr<io::Descriptor> input{};
-        std::optional<base::Bytes> value{};  // an item that is msgpack
-        std::optional<base::Error> failure{};
-        bool is_broken = false;
-        bool has_said_idle = false;
-    };
+    using Phase = FileJob::Phase;
 
-    void on_dialled(Job& job, base::Result<std::unique_ptr<io::Stream>> stream);
-    void open_input(Job& job, const MapMessage& item);
-    void on_content(Job& job, base::ByteView bytes, bool is_last);
-    void on_end(Job& job);
-    void break_off(Job& job, const base::Error& why);
-    void start(Job& job);
-    void on_exit(Job& job, const base::Result<base::Bytes>& result);
-    void fail(Job& job, const base::Error& why);
-    void enter(Job& job, Phase phase);
+    bool on_direct_call(const envelope::EnvelopeView& request);
     int count(Phase first, Phase last) const;
     int wanted_slots() const;
+    void start_jobs();
+    void limit_kept_jobs();
     void review();
 
-    client::Client& client_;
-    io::Loop& loop_;
-    ExecPool& pool_;
     Options options_;
-    ScratchFolder scratch_;
-    std::map<std::uint64_t, Job> jobs_;
+    FileWorker worker_;
+    std::list<FileJob> jobs_;  // the oldest first
     int slots_;
-    base::Duration run_time_{};  // of recent commands; zero after a failure
-    base::Duration receive_time_{};
-    bool is_stopping_ = false;
     io::Timer timer_;
 };
 

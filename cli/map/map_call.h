@@ -1,59 +1,111 @@
 // MapCall: one streamed call of `jetway map`. It waits in the pool without an input, and gets one
-// when its worker is known.
+// when its worker is known. After an outage, it calls that worker again.
 //
 //     waiting ──► joined ──► working ──► storing ──► over
+//        ▼                     ▲ ▼
+//      unable               resuming
 #pragma once
 
 #include "cli/map/map_channel.h"
 #include "cli/map/map_report.h"
-#include "envelope/address.h"
+#include "cli/map/output_file.h"
 #include "runtime/client/service_dialler.h"
 #include "runtime/io/loop/background.h"
 
 namespace jetway::cli {
 
+// What the calls of one map share.
+struct MapCaller {
+    const MapOptions& options;
+    client::Client& client;
+    io::Loop& loop;
+    std::string id;
+    std::function<void()> on_change;  // it destroys no call
+    services::MapRule rule{options.rule};
+    base::Instant heard_at{};                           // from any worker
+    base::Duration round_trip = base::Duration::max();  // the shortest one
+    std::uint64_t largest_output = 0;
+};
+
 class MapCall {
 public:
-    enum class Phase : std::uint8_t { waiting, joined, working, storing, over };
-    enum class Outcome : std::uint8_t { refused, given_back, lost, failed, unwritable, done };
+    enum class Phase : std::uint8_t { waiting, unable, joined, working, resuming, storing, over };
+    using Ending = services::MapRule::Ending;
+    // What has gone wrong at this end, if anything.
+    enum class Trouble : std::uint8_t { none, input_changed, of_this_input, of_all_outputs };
+    struct Transfer {
+        std::uint64_t size = 0;
+        std::uint64_t arrived = 0;
+        std::uint64_t counted = 0;  // by the owner
+        base::Instant moved_at{};
+    };
 
-    // `on_change` must not destroy the call. `backlog` counts the inputs that have no call yet.
-    MapCall(client::Client& client, std::string service, std::uint64_t backlog,
-            std::function<void()> on_change);
+    // `backlog` counts the inputs that have no call yet.
+    MapCall(MapCaller& caller, std::uint64_t backlog);
     ~MapCall();
     MapCall(const MapCall&) = delete;
     MapCall& operator=(const MapCall&) = delete;
 
-    void give(MapTask next, bool is_file, const std::string& suffix, const std::string& map);
+    void give(MapTask next);
     // Ends it without a result.
-    void abandon() { end(Outcome::given_back, {}); }
-    std::uint64_t take_moved_bytes() { return channel_ ? channel_->take_moved_bytes() : 0; }
-    std::string_view machine() const { return envelope::split_address(failure.worker).machine; }
+    void abandon() { end(Ending::returned, {}); }
+    void give_up_resuming() { lose(error); }
+    // A library's worker begins at once, and says nothing.
+    bool reports_start() const { return !is_idle || !greeting_.key.empty(); }
+    bool awaits_turn() const;  // of its download
+    void allow_download();
+    // Call it several times a second.
+    void review();
 
     Phase phase = Phase::waiting;
     base::Instant since{};
-    Outcome outcome = Outcome::refused;
+    std::string worker;
+    std::string host;
+    bool is_idle = false;  // its worker has a slot for it
     std::optional<MapTask> task;
-    MapFailure failure;    // it names the worker in any case
-    std::string content;   // of a result without an output file
-    bool is_idle = false;  // its worker has nothing else to do
-    bool has_started = false;
+    base::Instant started_at = base::never;  // of its command
+    Transfer upload;
+    Transfer download;
+    base::Instant resume_until = base::never;  // the owner sets it
+
+    Ending ending = Ending::returned;
+    Trouble trouble = Trouble::none;
+    base::Error error;  // also of an outage
+    std::optional<std::string> detail;
+    MapResult result;
 
 private:
-    void on_dialled(base::Result<std::unique_ptr<io::Stream>> stream, std::uint64_t backlog);
+    void dial(const std::string& destination, const std::string& header);
+    void on_dialled(std::unique_ptr<io::Stream> stream, const std::string& destination,
+                    const std::string& header);
+    void on_refused(const base::Error& why);
+    void on_hello(const std::string& address);
+    void on_greeting(const MapMessage& message);
     void on_message(const MapMessage& message);
+    void on_result(const MapMessage& message);
     void on_content(base::ByteView bytes, bool is_last);
+    void on_small_result();
+    void store(base::ByteView bytes, bool is_last);
+    void on_unwritable(const base::Error& why);
     void on_closed(const base::Error& why);
+    void lose(const base::Error& why);
     void enter(Phase next);
-    void end(Outcome how, base::Error why);
+    void end(Ending how, base::Error why, Trouble own = Trouble::none);
 
-    client::Client& client_;
-    std::string service_;
-    std::function<void()> on_change_;
+    MapCaller& caller_;
     std::unique_ptr<client::ServiceDialler> dialler_;
     std::unique_ptr<MapChannel> channel_;
-    std::optional<std::uint64_t> request_;
-    MapMessage::Form form_ = MapMessage::Form::bytes;
+    std::optional<std::uint64_t> request_;  // in the pool
+    std::uint64_t last_request_ = 0;
+    MapMessage greeting_;
+    bool has_joined_ = false;
+    bool may_call_worker_ = true;
+    bool may_download_ = false;
+    base::Instant act_at_{};  // of the next try to resume, or the next sign of life
+    std::string stamp_;
+    SentFile input_;
+    std::optional<MapMessage::Form> form_;  // of the result
+    bool is_unfit_ = false;
     std::shared_ptr<OutputFile> output_;
     std::optional<io::Background<void>> storing_;
 };

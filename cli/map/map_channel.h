@@ -6,34 +6,17 @@
 #include <memory>
 #include <optional>
 
+#include "cli/map/map_message.h"
 #include "runtime/io/loop/descriptor.h"
 #include "runtime/io/loop/timer.h"
 #include "runtime/transport/data_stream.h"
 
 namespace jetway::cli {
 
-inline constexpr std::string_view map_header = "jetway:map";
-
-struct MapMessage {
-    enum class Form : std::uint8_t { bytes = 0, value = 1, error = 2 };
-
-    std::optional<Form> form{};  // if it has an item
-    base::Bytes content{};
-    std::uint64_t size = 0;  // of the content that follows the message instead
-    std::string name{};
-    std::string suffix{};
-    std::uint64_t attempt = 1;
-    std::string map{};  // random; with `index`, it names the item in all its runs
-    std::uint64_t index = 0;
-    bool is_again = false;  // it may have run, even if `attempt` is 1
-    std::string host{};
-    std::string worker{};  // its address
-    bool is_idle = false;  // the worker could begin an item at once
-    bool has_started = false;
+struct SentFile {
+    std::shared_ptr<io::Descriptor> file{};
+    std::uint64_t size = 0;
 };
-
-// The error's detail is the system's text.
-base::Result<void> write_whole(int file, base::ByteView bytes);
 
 class MapChannel final : private io::StreamHandler {
 public:
@@ -45,17 +28,28 @@ public:
         std::function<void(base::ByteView, bool is_last)> on_content{};
         std::function<void()> on_end{};  // again when this direction has ended, too
         std::function<void(const base::Error&)> on_closed{};
+        std::function<void()> on_sent_all = [] {};
     };
 
+    // `outer` comes from a ServiceDialler.
     MapChannel(io::Loop& loop, std::unique_ptr<io::Stream> outer, Events events);
 
     void greet(const std::string& address);
     void send(const MapMessage& message);
-    void send_file(std::unique_ptr<io::Descriptor> file, std::uint64_t size);
+    void send_file(SentFile file, std::uint64_t offset);
+    // The file is sent only up to this offset.
+    void pause_at(std::uint64_t offset);
+    std::uint64_t sent_until() const { return offset_; }
+    // Hands the channel to an earlier item, of which so many bytes are still to come.
+    void resume(Events events, std::uint64_t content_left);
     // Ends this direction after all that was sent.
     void end(std::optional<base::Error> error = {});
     bool has_sent_all() const { return has_ended_ && !parts_.busy(); }
-    bool has_heard_error() const { return parts_.has_heard_goodbye(); }
+    // Keeps the stream open, whatever the other end says from now on.
+    void stop_reading() { parts_.stop_reading(); }
+    bool is_open() const { return parts_.is_open(); }
+    // True if the path or a router has closed it, and not the other program.
+    bool is_outage(const base::Error& why) const;
     std::uint64_t take_moved_bytes() { return std::exchange(moved_bytes_, 0); }
 
 private:
@@ -67,11 +61,12 @@ private:
 
     io::Loop& loop_;
     Events events_;
-    io::Stream& outer_;
+    transport::DataStream& outer_;
     transport::DataStream parts_;
     base::Bytes unsent_;
-    std::unique_ptr<io::Descriptor> file_;
-    std::uint64_t file_left_ = 0;
+    SentFile file_;
+    std::uint64_t offset_ = 0;
+    std::uint64_t pause_at_ = UINT64_MAX;
     std::optional<std::uint64_t> content_left_;  // empty in an ordinary streamed call
     std::uint64_t moved_bytes_ = 0;
     std::optional<base::Error> last_error_;

@@ -1,82 +1,41 @@
-// MapInputs: the files or lines of `jetway map`, one at a time, each with the path of its output.
-// OutputFile: an output, which gets its name only when it is whole and on disk.
+// MapInputs: those files or lines of `jetway map` that need a run, one at a time.
 #pragma once
 
-#include <filesystem>
-#include <memory>
-#include <optional>
-#include <string>
-#include <vector>
-
-#include "base/bytes.h"
-#include "base/result.h"
-#include "runtime/io/loop/descriptor.h"
+#include "cli/map/input_sources.h"
 
 namespace jetway::cli {
 
-struct MapInput {
-    std::string text{};    // a path, or a line
-    std::string output{};  // empty for standard output
-};
-
 class MapInputs {
 public:
-    struct Options {
-        std::vector<std::string> paths;  // none: the lines of standard input
-        std::string out;
-        std::string suffix;
-    };
+    explicit MapInputs(const MapOptions& options) : options_(options) {}
 
-    explicit MapInputs(Options options) : options_(std::move(options)) {}
-
-    // Counts the files, and refuses outputs that clash. It keeps 16 bytes for each file meanwhile.
+    // Call it first. It counts the files, and refuses outputs that clash. It keeps 16 bytes for each file meanwhile.
     base::Result<void> survey();
-    // The next input without an output. Returns nothing at the end, or while no line has come.
+    // Returns nothing at the end, or while no line has come.
     std::optional<MapInput> next();
+    // Names the inputs that have changed since their outputs were made.
+    void report_outdated() const;
 
-    bool has_files() const { return !options_.paths.empty(); }
-    bool has_ended() const { return has_ended_; }
-    std::uint64_t known_left() const { return known_left_; }
-    bool knows_total() const { return has_files() || is_counted_ || has_read_all_; }
+    bool has_ended() const { return lines_ ? lines_->has_ended() : has_ended_; }
+    std::uint64_t known_left() const { return lines_ ? lines_->known_left() : known_left_; }
+    bool knows_total() const { return !lines_ || lines_->knows_total(); }
     std::uint64_t skipped() const { return skipped_; }
-    const std::optional<base::Error>& failure() const { return failure_; }
+    std::optional<base::Error> failure() const { return lines_ ? lines_->failure() : std::nullopt; }
 
 private:
-    std::optional<MapInput> next_file();
-    std::optional<MapInput> next_line();
-    MapInput input_of(const std::filesystem::path& file, std::filesystem::path relative) const;
-    void count_lines();
+    base::Result<void> check_paths();
+    base::Result<void> find_clash(bool ignores_case) const;
+    bool has_output(const MapInput& input) const;
+    bool needs_run(MapInput& input) const;
 
-    Options options_;
-    std::size_t next_path_ = 0;
-    std::filesystem::recursive_directory_iterator walk_;
-    std::string unread_;
-    std::size_t unread_at_ = 0;
-    std::uint64_t line_number_ = 0;
+    const MapOptions& options_;
+    std::string listed_;
+    std::optional<InputFiles> files_;
+    std::optional<InputLines> lines_;
     std::uint64_t known_left_ = 0;
     std::uint64_t skipped_ = 0;
-    std::string irregular_;  // the last entry of a folder that is no file
-    bool is_counted_ = false;
-    bool has_read_all_ = false;
+    std::uint64_t outdated_lines_ = 0;
     bool has_ended_ = false;
-    std::optional<base::Error> failure_;
-};
-
-class OutputFile {
-public:
-    explicit OutputFile(std::string path) : path_(std::move(path)) {}
-    ~OutputFile();
-    OutputFile(const OutputFile&) = delete;
-    OutputFile& operator=(const OutputFile&) = delete;
-
-    base::Result<void> write(base::ByteView bytes);
-    // It waits for the disk. Any thread may call it.
-    base::Result<void> commit();
-
-private:
-    std::string path_;
-    std::string hidden_path_;  // if the file system has no files without a name
-    std::optional<io::Descriptor> file_;
 };
 
 }  // namespace jetway::cli

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <nlohmann/json.hpp>
+#include <numeric>
 
 #include "cli/output.h"
 #include "envelope/digest.h"
@@ -12,7 +13,34 @@
 
 namespace jetway::cli {
 
-MapReport::MapReport(bool is_json) : is_json_(is_json), has_bar_(::isatty(STDERR_FILENO) == 1) {}
+namespace {
+
+std::string input_line_of(const MapTask& task) {
+    return console::printable(task.input.text.substr(0, 4'096)) + "\n";
+}
+
+std::string reason_lines_of(const MapFailure& one) {
+    const std::string place =
+        one.worker.empty() ? "" : " (at " + one.worker + ", on the host " + one.host + ")";
+    return "  " + console::printable(one.error.code + ": " + one.error.detail + place) + "\n" +
+           indented_lines(one.detail.value_or(""), "    ");
+}
+
+// Failures are equal if they differ only in the workers' temporary folders and in memory addresses.
+std::string failure_kind_of(const MapFailure& one) {
+    std::string kind = one.error.code + one.error.detail + one.detail.value_or("");
+    for (const std::string_view varying : {"jetway-files-", "0x"}) {
+        for (std::size_t at = 0; (at = kind.find(varying, at)) != std::string::npos;) {
+            kind.erase(at, kind.find_first_of(" \n", at) - at);
+        }
+    }
+    return kind;
+}
+
+}  // namespace
+
+MapReport::MapReport(const MapOptions& options)
+    : options_(options), has_bar_(::isatty(STDERR_FILENO) == 1) {}
 
 void MapReport::clear_bar() {
     if (std::exchange(shows_bar_, false)) {
@@ -40,11 +68,23 @@ void MapReport::print_in_order(std::uint64_t number, std::string text) {
     }
 }
 
-void MapReport::on_done(const MapTask& task, const std::string& worker, std::string content) {
+void MapReport::on_done(const MapTask& task, const std::string& worker, MapResult result) {
     ++done_;
     const MapInput& input = task.input;
-    if (is_json_) {
+    std::string& content = result.content;
+    if (result.is_empty && empty_++ == 0) {
+        first_empty_ = input.text.substr(0, 200);
+    }
+    if (!result.left_behind.empty() && incomplete_++ == 0) {
+        remark("the command has also written " + result.left_behind +
+               ", which is dropped. If you need such files, use --folders, and write them into "
+               "$JETWAY_OUT");
+    }
+    if (options_.json) {
         envelope::Json row{{"input", input.text}, {"ok", true}, {"worker", worker}};
+        if (!result.left_behind.empty()) {
+            row["leftBehind"] = result.left_behind;
+        }
         if (!input.output.empty()) {
             row["output"] = input.output;
         } else if (console::is_utf8(content)) {
@@ -62,16 +102,29 @@ void MapReport::on_done(const MapTask& task, const std::string& worker, std::str
     }
 }
 
+bool MapReport::is_worth_showing(const std::string& kind) {
+    constexpr std::size_t kinds_max = 3;
+    return shown_kinds_.size() < kinds_max && shown_kinds_.insert(kind).second;
+}
+
+void MapReport::on_again(const MapTask& task) {
+    if (!task.failures.empty() && is_worth_showing(failure_kind_of(task.failures.back()))) {
+        remark("an attempt has failed, and its input runs again:");
+        print_error(reason_lines_of(task.failures.back()));
+    }
+}
+
 void MapReport::on_failed(const MapTask& task) {
     constexpr std::size_t list_bytes_max = std::size_t{1} << 20U;
     ++failed_;
-    std::string text = console::printable(task.input.text.substr(0, 4'096)) + "\n";
+    std::string reasons;
+    std::set<std::string> kinds;
     envelope::Json attempts = envelope::Json::array();
     for (const MapFailure& one : task.failures) {
-        const std::string place =
-            one.worker.empty() ? "" : " (at " + one.worker + ", on the host " + one.host + ")";
-        text += "  " + console::printable(one.error.code + ": " + one.error.detail + place) + "\n" +
-                indented_lines(one.detail.value_or(""), "    ");
+        reasons += reason_lines_of(one);
+        kinds.insert(failure_kind_of(one));
+        has_usage_error_ = has_usage_error_ || (one.worker.empty() && one.error.code == "usage");
+        can_retry_ = can_retry_ || !one.worker.empty();
         has_bare_failure_ = has_bare_failure_ || (one.error.code == "failed" && !one.detail);
         attempts.push_back({{"code", one.error.code},
                             {"message", one.error.detail},
@@ -79,11 +132,18 @@ void MapReport::on_failed(const MapTask& task) {
                             {"host", one.host},
                             {"detail", one.detail.value_or("")}});
     }
-    if (failures_.size() < list_bytes_max) {
-        failures_ += text;
+    if (is_worth_showing(failure_kind_of(task.failures.back()))) {
+        remark(task.input.text.substr(0, 200) + " has failed:");
+        print_error(reason_lines_of(task.failures.back()));
+    }
+    if (listed_bytes_ < list_bytes_max) {
+        const auto [group, is_new] = groups_.try_emplace(
+            std::accumulate(kinds.begin(), kinds.end(), std::string()), Group{.reasons = reasons});
+        group->second.inputs += input_line_of(task);
+        listed_bytes_ += input_line_of(task).size() + (is_new ? reasons.size() : 0);
         ++listed_;
     }
-    if (is_json_) {
+    if (options_.json) {
         clear_bar();
         print(console::json_line(
                   {{"input", task.input.text}, {"ok", false}, {"attempts", attempts}}) +
@@ -96,9 +156,6 @@ void MapReport::on_failed(const MapTask& task) {
 void MapReport::show(const Progress& progress, base::Instant now) {
     constexpr std::uint64_t bar_width = 16;
     began_ = progress.workers > 0 ? std::min(began_, now) : began_;
-    if (!has_bar_ || now < next_bar_) {
-        return;
-    }
     next_bar_ = now + std::chrono::milliseconds(200);
     const std::uint64_t ended = done_ + failed_;
     const std::uint64_t total = ended + progress.left;
@@ -109,12 +166,23 @@ void MapReport::show(const Progress& progress, base::Instant now) {
                        (failed_ > 0 ? ", " + std::to_string(failed_) + " failed" : "") + ", " +
                        console::format_bytes(progress.bytes) + ", " +
                        console::format_plural(progress.workers, "worker");
-    if (ended > 0 && progress.knows_total && began_ < now) {
+    if (progress.straggler != nullptr) {  // it needs the room of the bar
+        const std::string& name = progress.straggler->text;
+        line = line.substr(bar_width + 3) + ", slow: " +
+               console::printable(name.substr(options_.has_files() ? name.rfind('/') + 1 : 0, 40)) +
+               " at " + progress.straggler_worker.substr(progress.straggler_worker.find('@') + 1) +
+               ", " +
+               console::format_age(static_cast<std::uint64_t>(progress.straggler_age /
+                                                              std::chrono::milliseconds(1)));
+    } else if (ended > 0 && progress.knows_total && began_ < now) {
         line += ", " +
                 console::format_age(
                     static_cast<std::uint64_t>((now - began_) / std::chrono::milliseconds(1)) *
                     progress.left / ended) +
                 " left";
+    }
+    if (progress.workers > 0) {
+        line += progress.is_line_the_limit ? ", limit: line" : ", limit: workers";
     }
     winsize terminal{};
     ::ioctl(STDERR_FILENO, TIOCGWINSZ, &terminal);
@@ -122,9 +190,11 @@ void MapReport::show(const Progress& progress, base::Instant now) {
     shows_bar_ = true;
 }
 
-bool MapReport::finish(std::uint64_t skipped) {
+int MapReport::finish(std::uint64_t skipped) {
     clear_bar();
-    print_error(failures_);
+    for (const auto& [kind, group] : groups_) {
+        print_error(group.inputs + group.reasons);
+    }
     if (listed_ < failed_) {
         complain(std::to_string(failed_ - listed_) +
                  " more failures are not listed: --json prints all");
@@ -134,9 +204,25 @@ bool MapReport::finish(std::uint64_t skipped) {
             "to see why, start the workers with `jetway serve --send-stderr`, or with the option "
             "`tracebacks` of a library");
     }
+    if (empty_ > 0) {
+        complain(
+            std::to_string(empty_) +
+            (empty_ == 1 ? " output is empty: that of " : " outputs are empty, such as that of ") +
+            first_empty_ +
+            (options_.has_files() || options_.keeps_newline
+                 ? ""
+                 : ". A command that uses `read` needs --newline"));
+    }
+    if (incomplete_ > 0) {
+        complain("the further files of " + console::format_plural(incomplete_, "input") +
+                 " were dropped: see --folders");
+    }
     complain(std::to_string(done_) + " done, " + std::to_string(failed_) + " failed" +
              (skipped > 0 ? ", " + std::to_string(skipped) + " had an output already" : ""));
-    return failed_ == 0;
+    if (can_retry_ && options_.rule.retries == 0) {
+        complain("the same command with --retries 2 tries a failed input on other machines");
+    }
+    return has_usage_error_ ? exit_code_of("usage") : failed_ > 0 ? exit_negative : exit_yes;
 }
 
 }  // namespace jetway::cli

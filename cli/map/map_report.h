@@ -2,8 +2,9 @@
 #pragma once
 
 #include <map>
+#include <set>
 
-#include "cli/map/map_inputs.h"
+#include "cli/map/map_options.h"
 #include "runtime/client/client.h"
 
 namespace jetway::cli {
@@ -19,9 +20,16 @@ struct MapTask {
     MapInput input{};
     std::uint64_t number = 0;
     std::vector<MapFailure> failures{};
-    std::uint64_t losses = 0;  // of its workers
-    base::Instant queued_at{};
+    services::MapRule::Item item{};
+    int changes = 0;  // of its file, during a run
+    base::Instant ready_at{};
     bool may_have_run = false;
+};
+
+struct MapResult {
+    std::string content{};  // if it has no output file
+    bool is_empty = true;
+    std::string left_behind{};
 };
 
 class MapReport {
@@ -31,25 +39,37 @@ public:
         bool knows_total = false;
         std::uint64_t bytes = 0;
         std::size_t workers = 0;
+        bool is_line_the_limit = false;
+        const MapInput* straggler = nullptr;
+        std::string straggler_worker{};
+        base::Duration straggler_age{};
     };
 
-    explicit MapReport(bool is_json);
+    explicit MapReport(const MapOptions& options);
 
-    // `content` is the result of a task without an output file.
-    void on_done(const MapTask& task, const std::string& worker, std::string content);
+    void on_done(const MapTask& task, const std::string& worker, MapResult result);
+    void on_again(const MapTask& task);
     void on_failed(const MapTask& task);
+    void clear_bar();
     void remark(const std::string& line);
+    bool is_bar_due(base::Instant now) const { return has_bar_ && now >= next_bar_; }
     void show(const Progress& progress, base::Instant now);
-    // Lists the failures, and returns true if there are none.
-    bool finish(std::uint64_t skipped);
+    // Lists the failures, and returns the exit code.
+    int finish(std::uint64_t skipped);
     // True while too many results wait for an earlier line.
     bool is_full() const;
 
 private:
-    void clear_bar();
+    // Inputs that have failed in the same way.
+    struct Group {
+        std::string inputs{};   // a line for each
+        std::string reasons{};  // of the first one
+    };
+
+    bool is_worth_showing(const std::string& kind);
     void print_in_order(std::uint64_t number, std::string text);
 
-    bool is_json_;
+    const MapOptions& options_;
     bool has_bar_;
     bool shows_bar_ = false;
     base::Instant began_ = base::never;  // when the first worker came
@@ -57,7 +77,14 @@ private:
     std::uint64_t done_ = 0;
     std::uint64_t failed_ = 0;
     std::uint64_t listed_ = 0;
-    std::string failures_;
+    std::map<std::string, Group> groups_;
+    std::size_t listed_bytes_ = 0;
+    std::set<std::string> shown_kinds_;
+    std::uint64_t empty_ = 0;
+    std::string first_empty_;
+    std::uint64_t incomplete_ = 0;  // their commands have left files behind
+    bool has_usage_error_ = false;
+    bool can_retry_ = false;
     bool has_bare_failure_ = false;
     std::map<std::uint64_t, std::string> early_;
     std::size_t early_bytes_ = 0;

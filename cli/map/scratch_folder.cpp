@@ -6,6 +6,7 @@
 #include <cstring>
 #include <filesystem>
 
+#include "envelope/digest.h"
 #include "runtime/io/files/file.h"
 
 namespace jetway::cli {
@@ -17,6 +18,11 @@ ScratchFolder::~ScratchFolder() {
 
 base::Result<void> ScratchFolder::create() {
     constexpr const char* prefix = "jetway-files-";
+    // Hosts that share a folder may not see each other's locks, so theirs must also be old.
+    const std::string own_prefix =
+        prefix + envelope::sha256_hex(base::as_bytes(io::host_name())).substr(0, 8) + ".";
+    const std::time_t a_week_ago =
+        std::time(nullptr) - std::chrono::seconds(std::chrono::weeks(1)).count();
     const char* chosen = std::getenv("TMPDIR");
     std::error_code failed;
     const std::filesystem::path parent =
@@ -29,11 +35,13 @@ base::Result<void> ScratchFolder::create() {
         if (std::error_code ignored;
             path.filename().string().starts_with(prefix) && ::lstat(path.c_str(), &found) == 0 &&
             S_ISDIR(found.st_mode) && found.st_uid == ::geteuid() &&
+            (!path.has_extension() || path.filename().string().starts_with(own_prefix) ||
+             found.st_mtime < a_week_ago) &&
             !std::filesystem::is_empty(path, ignored) && io::lock_file(path, {})) {
             std::filesystem::remove_all(path, ignored);
         }
     }
-    std::string path = parent / (std::string(prefix) + "XXXXXX");
+    std::string path = parent / (own_prefix + "XXXXXX");
     if (::mkdtemp(path.data()) == nullptr) {
         return base::Error{"failed", "can't make a folder in " + parent.string() + ": " +
                                          std::strerror(errno) + ". Set TMPDIR"};

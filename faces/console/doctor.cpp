@@ -204,7 +204,7 @@ private:
         if (const std::string peers = joined_at(router.neighbours, "needBbr"); !peers.empty()) {
             add(Severity::note, router.machine,
                 "packets to " + peers +
-                    " get lost, and the kernel refuses BBR, which stays fast in spite of that: as "
+                    " get lost, and the kernel refuses BBR, which would keep the link fast: as "
                     "root on the host, run `modprobe tcp_bbr` and add bbr to the sysctl "
                     "net.ipv4.tcp_allowed_congestion_control, and then restart the router",
                 "sysctl net.ipv4.tcp_allowed_congestion_control");

@@ -90,7 +90,7 @@ void JobAttempts::report(const JobAttempt& attempt, base::Instant now) {
     } else if (attempt.state == JobNote::Verb::running) {
         const PoolJob* job = running_.find({attempt.request.answer_to, attempt.worker_id()});
         if (job != nullptr && job->attempt == note.id) {
-            note.running_ms = (now - job->began) / std::chrono::milliseconds(1);
+            note.running_ms = job->running_time(now) / std::chrono::milliseconds(1);
         }
     }
     peers_.post({std::string(attempt.request.owner()), attempt.request.is_protected},

@@ -286,10 +286,11 @@ void OwnedJobs::on_running(SentAttempt& attempt, const JobNote& note, base::Inst
     attempt.worker = envelope::valid_name(note.text) ? note.text : attempt.worker;
     attempt.running_since = std::min(attempt.running_since, now);
     const base::Duration limit = jobs_.at(attempt.ticket.job).run_timeout;
-    // A stalled or full line can deliver a report long after the job has ended.
-    const bool is_stale =
+    // A stalled or full line can deliver a report long after the job has ended, and a worker can
+    // renew its job.
+    const bool has_time_left =
         note.running_ms && std::cmp_less(*note.running_ms, limit / std::chrono::milliseconds(1));
-    if (limit > base::Duration{} && now - attempt.running_since >= limit && !is_stale) {
+    if (limit > base::Duration{} && now - attempt.running_since >= limit && !has_time_left) {
         lose(attempt.ticket.job,
              "it ran for longer than the pool's `run_timeout` of " + base::format_duration(limit),
              LossKind::run_timeout, now);

@@ -48,6 +48,22 @@ const PoolJob* PoolJobs::find(const envelope::RequestKey& request) const {
     return found != last ? &found->second : nullptr;
 }
 
+void PoolJobs::renew(const envelope::RequestKey& request, terminal::TerminalId worker,
+                     base::Instant now) {
+    const auto [first, last] = jobs_.equal_range(request.hash());
+    const auto found = std::find_if(first, last, [&](const auto& one) {
+        return one.second.worker == worker && one.second.key() == request;
+    });
+    if (found == last) {
+        return;
+    }
+    PoolJob& job = found->second;
+    if (job.overdue_at != base::never) {
+        job.overdue_at += job.running_time(now);
+    }
+    job.renewed_after = now - job.began;
+}
+
 const PoolJob* PoolJobs::adopt(const envelope::RequestKey& request, std::string_view source,
                                std::string_view service, std::uint64_t attempt) {
     const auto [first, last] = jobs_.equal_range(request.hash());

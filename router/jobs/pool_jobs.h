@@ -38,7 +38,9 @@ struct PoolJob {
     std::uint64_t job_id = 0;   // of one that is watched, if its router owns it
     base::Instant overdue_at = base::never;  // by the `run_timeout` of its pool
     bool is_hung = false;                    // long after its time, the handler still has it
+    base::Duration renewed_after{};          // its age at the last RENEW
 
+    base::Duration running_time(base::Instant now) const { return now - began - renewed_after; }
     bool is_worker_absent() const { return client != 0 && worker == 0; }
     envelope::RequestKey key() const { return {answer_to, id}; }
 };
@@ -55,6 +57,8 @@ public:
     // Removes a job that this answer is for. `worker` has sent it, or is 0 if it comes from afar.
     std::optional<PoolJob> end(const envelope::RequestKey& request, terminal::TerminalId worker);
     const PoolJob* find(const envelope::RequestKey& request) const;
+    // Restarts the running time of a job, if this worker has it.
+    void renew(const envelope::RequestKey& request, terminal::TerminalId worker, base::Instant now);
     // Gives an unclaimed job to an attempt. Returns nullptr if there is no such job.
     const PoolJob* adopt(const envelope::RequestKey& request, std::string_view source,
                          std::string_view service, std::uint64_t attempt);

@@ -208,6 +208,9 @@ void RunningJobs::restore(std::vector<PoolJob> jobs, base::Duration shift, base:
         job.worker = 0;
         job.began += shift;
         job.expires += shift;
+        if (job.renewed_after > base::Duration{}) {  // the restart may have swallowed a RENEW
+            job.renewed_after = now - job.began;
+        }
         jobs_.add(std::move(job));
     }
     restore_deadline_ = now + Availability::restart_timeout;

@@ -76,7 +76,17 @@ struct Client::Core {
     detail::Protocol::Events events_for(Client& client) {
         constexpr int warning = 4;
         return {.connected = [&client](const std::string& address) { client.on_greeted(address); },
-                .envelope = [this](detail::Incoming one) { services.put(std::move(one), now()); },
+                .envelope =
+                    [this, &client](detail::Incoming one) {
+                        if (client.on_direct_call_ && !one.ticket.empty() &&
+                            one.envelope.destination == client.address_) {
+                            if (const auto view = view_of(one);
+                                view && client.on_direct_call_(*view)) {
+                                return;
+                            }
+                        }
+                        services.put(std::move(one), now());
+                    },
                 .refused = [&client](const JetwayError& why) { client.refused(error_from(why)); },
                 .log =
                     [&client](int level, const std::string& text) {
@@ -464,6 +474,11 @@ void Client::answer(std::uint64_t job, const base::Result<base::ByteView>& data,
         detail::pack_fields(call, {}, &error, {});
         core_->services.answer(job, std::move(call), core_->now(), &error);
     }
+    wake();
+}
+
+void Client::renew(std::uint64_t job) {
+    core_->services.renew(job);
     wake();
 }
 

@@ -126,6 +126,11 @@ public:
     void on_cancelled(std::function<void(std::uint64_t job)> callback) {
         on_cancelled_ = std::move(callback);
     }
+    // Hears of streamed calls to this client's own address. If it returns true, the call is no job,
+    // and gets no answer. It must not send anything.
+    void on_direct_call(std::function<bool(const envelope::EnvelopeView&)> callback) {
+        on_direct_call_ = std::move(callback);
+    }
     // For the connections of streamed calls.
     RouterAccess access() const;
 
@@ -143,6 +148,8 @@ public:
     const FailureDetail& failure_detail() const { return failure_detail_; }
     // Whether a handler may have got the request of the latest error.
     bool may_have_run() const { return may_have_run_; }
+    // Restarts the clock of the pool's `run_timeout` for a job.
+    void renew(std::uint64_t job);
     // Ends a job that was not begun.
     void refuse(std::uint64_t job, const base::Error& why);
     // Ends a job without an answer.
@@ -219,6 +226,7 @@ private:
     bool may_have_run_ = true;
     std::uint64_t attempt_ = 1;
     std::function<void(std::uint64_t job)> on_cancelled_;
+    std::function<bool(const envelope::EnvelopeView&)> on_direct_call_;
     // Shared, because an OnAnswer may forget its own request while it runs.
     std::map<std::uint64_t, std::shared_ptr<OnAnswer>> requests_;
     std::deque<std::function<void()>> due_;  // callbacks; the core must not call them itself

@@ -239,6 +239,7 @@ const std::map<Text, Parser> parsers = {
     {"detach", of_bytes<envelope::read_detach, no_limit>},
     {"goodbye", of_bytes<envelope::read_goodbye>},
     {"hold", of_bytes<envelope::read_hold>},
+    {"renew", of_bytes<envelope::read_renew>},
     {"cancel", of_bytes<envelope::read_cancel_of_client>},
     {"work", of_bytes<envelope::read_work>},
     {"announce", of_bytes<envelope::read_announce>},

@@ -3,6 +3,7 @@
 
 #include "envelope/address.h"
 #include "envelope/direct.h"
+#include "envelope/call.h"
 #include "envelope/work.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/targets.h"
@@ -98,6 +99,7 @@ void hello(base::ByteView bytes) {
     const base::ByteView body = input.bytes(bytes.size());
     static_cast<void>(envelope::read_backlog(body));
     static_cast<void>(envelope::read_discard(body));
+    static_cast<void>(envelope::read_renew(body));
     static_cast<void>(envelope::read_allowance(body));
     if (const std::optional<envelope::WorkReport> work = envelope::read_work(body)) {
         ensure(work->jobs.size() <= envelope::WorkReport::entries_max, "a WORK has a bound");

@@ -114,7 +114,8 @@ private:
         ensure(frame.kind == Kind::envelope ||
                    (is_router_ ? frame.kind == Kind::announce || frame.kind == Kind::ack ||
                                      frame.kind == Kind::stream
-                               : frame.kind == Kind::attach || frame.kind == Kind::detach) ||
+                               : frame.kind == Kind::attach || frame.kind == Kind::detach ||
+                                     frame.kind == Kind::renew) ||
                    frame.kind == Kind::hold || frame.kind == Kind::resume,
                "and those of its role");
         ensure(

@@ -182,6 +182,35 @@ TEST_CASE_FIXTURE(Scripted,
     CHECK(discarded == 19);
 }
 
+TEST_CASE_FIXTURE(Scripted, "renew() names a job until it has ended") {
+    receive(FrameKind::envelope, Value::Map{{"source", "a@a"}, {"destination", "sink"}, {"id", 7}});
+    const Job job = inbox.take(Runner::main);
+    services.renew(job.number);
+    CHECK(written(FrameKind::renew, "id") == Value::Array{7});
+    inbox.finish(job.number);
+    services.renew(job.number);
+    CHECK(written(FrameKind::renew, "id").empty());
+}
+
+TEST_CASE_FIXTURE(Scripted, "a map's call is answered with `cancelled` when its stream is gone") {
+    receive(FrameKind::envelope, Value::Map{{"source", "a@a"},
+                                            {"destination", "sink"},
+                                            {"id", 7},
+                                            {"stream", "ticket"},
+                                            {"headers", Value::Map{{"jetway:map", "0"}}}});
+    Job job = inbox.take(Runner::main);
+    REQUIRE(MapCalls::wants(job));
+    MapCalls calls;
+    calls.hold(job, std::make_shared<Channel>("cancelled"), now);
+    CHECK(calls.turn(services, now));
+    CHECK(inbox.is_idle());
+    const Value error = written(FrameKind::envelope, "error").at(0);
+    CHECK(error["code"] == Value("cancelled"));
+
+    job.handler = std::make_shared<Handler>(Handler{{}, false, true});
+    CHECK_FALSE(MapCalls::wants(job));
+}
+
 TEST_CASE("batches arrive in order, with headers and trace context, although some handlers throw") {
     const Router router;
     Client client(router.path(), quiet());

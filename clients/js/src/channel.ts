@@ -1,6 +1,6 @@
 // The connection of one streamed call, at either end (docs/protocol.md, "Streamed calls").
 
-import { describe, fromHandler, JetwayError } from "./error.js";
+import { asBegun, describe, JetwayError } from "./error.js";
 import { DATA, END, frame, type Frame, FrameReader, GOODBYE, HELLO, VALUE } from "./frames.js";
 import { decode, encode } from "./msgpack.js";
 import type { Listener, Platform, Transport } from "./transport.js";
@@ -12,6 +12,7 @@ const BUFFER_SIZE_MAX = 64 * MiB; // a browser can't make the sender wait
 const PART_OVERHEAD = 64;
 const WRITES_IN_A_TURN = 64;
 const HEADER = 8;
+const OUTAGE_CODES = ["shutdown", "timeout", "no-route", "unknown-stream"];
 
 export type ChannelHello = { accept: string; session: Uint8Array | undefined } | { connect: string };
 
@@ -21,13 +22,20 @@ export class Channel implements Listener {
   router: Record<string, unknown> | undefined;
   /** The other end is there. */
   joined: boolean;
+  /** The address in the handler's HELLO. Only the worker of a map sends one. */
+  worker = "";
   heardEnd = false;
   /** The handler has ended with an error. */
   heardError = false;
+  /** The handler's error doesn't close the call. */
+  ignoresError = false;
+  /** If the stream broke although neither end has hung up: the code of the router's GOODBYE, or `cut` without one. */
+  outage: string | undefined;
   failure: { readonly error: unknown } | undefined;
   /** The failure came from a restart of the router, before the call had begun. */
   mayRetry = false;
   onBroken: () => void = () => {};
+  onReceived: () => void = () => {};
 
   readonly #platform: Platform;
   readonly #hello: object;
@@ -38,6 +46,7 @@ export class Channel implements Listener {
   readonly #unwritten: Uint8Array[] = [];
   #transport: Transport | undefined;
   #buffered = 0;
+  #dataReceived = 0;
   #writes = 0;
   #writing = false;
   #saidEnd = false;
@@ -56,6 +65,19 @@ export class Channel implements Listener {
     }
   }
 
+  /** The bytes that have come as DATA, also those of an incomplete part. */
+  get dataReceived(): number {
+    return this.#dataReceived + this.#inner.partialData;
+  }
+
+  get hasParts(): boolean {
+    return this.#parts.length > 0;
+  }
+
+  get isWritable(): boolean {
+    return !this.#writing && this.failure === undefined;
+  }
+
   /** Rejects if an error comes first. */
   async until(condition: () => unknown): Promise<void> {
     while (!condition()) {
@@ -68,15 +90,23 @@ export class Channel implements Listener {
 
   async *read(): AsyncGenerator<unknown, void> {
     for (;;) {
-      await this.until(() => this.#parts.length > 0 || this.heardEnd);
-      const part = this.#parts.shift();
-      if (part === undefined) {
+      await this.until(() => this.hasParts || this.heardEnd);
+      if (!this.hasParts) {
         return;
       }
-      this.#buffered -= part.body.length + PART_OVERHEAD;
-      this.#transport?.read(this.#buffered < BUFFER_SIZE);
-      yield part.kind === DATA ? part.body : decode(part.body);
+      yield this.nextPart();
     }
+  }
+
+  /** Undefined if none waits. */
+  nextPart(): unknown {
+    const part = this.#parts.shift();
+    if (part === undefined) {
+      return undefined;
+    }
+    this.#buffered -= part.body.length + PART_OVERHEAD;
+    this.#transport?.read(this.#buffered < BUFFER_SIZE);
+    return part.kind === DATA ? part.body : decode(part.body);
   }
 
   async write(part: unknown): Promise<void> {
@@ -134,10 +164,11 @@ export class Channel implements Listener {
         }
       }
     } catch (error) {
-      this.lost((error as Error).message);
+      this.#break((error as Error).message);
     }
+    this.onReceived();
     if (this.#buffered > BUFFER_SIZE_MAX) {
-      this.lost("its parts come faster than they are read");
+      this.#break("its parts come faster than they are read");
     }
     this.#transport?.read(this.#buffered < BUFFER_SIZE || this.#discards);
     this.#changed();
@@ -153,7 +184,12 @@ export class Channel implements Listener {
   }
 
   lost(why: string): void {
+    this.#break(why, "cut");
+  }
+
+  #break(why: string, outage?: string): void {
     if (this.failure === undefined) {
+      this.outage = outage;
       this.mayRetry ||= this.router === undefined;
       this.close(new JetwayError(this.router === undefined ? "no-router" : this.#brokenCode, `the stream broke: ${why}`));
       if (!this.heardEnd || !this.#saidEnd) {
@@ -173,12 +209,14 @@ export class Channel implements Listener {
       for (const part of this.#inner.read(body)) {
         if (part.kind === HELLO) {
           this.joined = true;
-        } else if (part.kind === GOODBYE) {
+          this.worker = String((decode(part.body) as { address?: unknown } | null)?.address ?? "");
+        } else if (part.kind === GOODBYE && !this.ignoresError) {
           this.heardError = true;
           this.end();
-          this.close(fromHandler(errorIn(part.body)));
+          this.close(asBegun(errorIn(part.body)));
         } else if (part.kind === DATA || part.kind === VALUE) {
           this.#parts.push(part);
+          this.#dataReceived += part.kind === DATA ? part.body.length : 0;
           this.#buffered += part.body.length + PART_OVERHEAD;
         }
       }
@@ -188,7 +226,7 @@ export class Channel implements Listener {
   #dismissed(error: JetwayError): void {
     if (this.router !== undefined) {
       this.mayRetry = error.code === "restarting" && !this.joined;
-      this.lost(describe(error));
+      this.#break(describe(error), OUTAGE_CODES.find((code) => code === error.code));
     } else if (error.code === "shutdown" || error.code === "restarting") {
       this.lost(describe(error));
     } else {
@@ -197,7 +235,7 @@ export class Channel implements Listener {
   }
 
   async #writePart(kind: number, body: Uint8Array): Promise<void> {
-    await this.until(() => !this.#writing && this.failure === undefined);
+    await this.until(() => this.isWritable);
     this.#write(nested(kind, body));
     if (++this.#writes % WRITES_IN_A_TURN === 0) { // a sender that never waits must not keep the client from reading
       await new Promise<void>((resolve) => this.#platform.soon(resolve));

@@ -10,7 +10,7 @@ import type { Job, Service } from "./inbox.js";
 import { MAP_HEADER } from "./items.js";
 import { Log } from "./log.js";
 import { type Mapping, MapRun } from "./map.js";
-import { answerItems } from "./map_worker.js";
+import { MapWorker } from "./map_worker.js";
 import type { Call as ProtocolCall } from "./message.js";
 import { decode, encode, Packed } from "./msgpack.js";
 import type { Fields } from "./outbox.js";
@@ -23,7 +23,7 @@ import type { SubscribeOptions } from "./subscriber.js";
 import { type Subscription, TopicCalls } from "./topic_calls.js";
 import { currentTrace, type Trace, within, withTrace } from "./trace.js";
 import type { Listener, Platform, Transport } from "./transport.js";
-import { Work } from "./work.js";
+import { noParts, Work } from "./work.js";
 
 const TIMEOUT = 5000;
 const TO_CLOSE = 8000;
@@ -99,6 +99,7 @@ export class BaseClient {
   readonly #log = new Log();
   readonly #dialers = new Set<Dialer>(); // of streamed calls
   readonly #withTracebacks = new WeakSet<Service>();
+  readonly #mapWorkers = new WeakMap<Service, MapWorker>();
   readonly #catchUp: CatchUp;
   #transport: Transport | undefined;
   #listener: Listener | undefined; // of the transport
@@ -186,20 +187,29 @@ export class BaseClient {
    * The handler gets `parts`. `timeout` is for the handler to begin. Leaving the loop early cancels the call.
    */
   async *stream<T = any>(destination: string, data?: unknown, options: Call & { parts?: streams.Parts } = {}): AsyncGenerator<T, void> {
-    const { parts = [], signal, timeout = this.#options.timeout ?? TIMEOUT } = options;
+    const { parts = [] } = options;
+    // An error of a Node stream that has no listener ends the process. Reading it throws the error later.
+    (parts as { on?: (event: string, listener: () => void) => void }).on?.("error", () => {});
+    yield* this.#stream(destination, data, options, streams.sending(parts)) as AsyncGenerator<T, void>;
+  }
+
+  // A map takes its tickets for `mapService`, also when it calls a worker's own address.
+  async *#stream(destination: string, data: unknown, options: Call, exchange: streams.Exchange, mapService?: string): AsyncGenerator<unknown, void> {
+    const { signal, timeout = this.#options.timeout ?? TIMEOUT } = options;
     const headers = withTrace(options.headers, currentTrace());
     const deadline = performance.now() + timeout;
     const fields = { headers: headers && packHeaders(headers), data: new Packed(encode(data)) };
-    // An error of a Node stream that has no listener ends the process. Reading it throws the error later.
-    (parts as { on?: (event: string, listener: () => void) => void }).on?.("error", () => {});
     const connected = () => this.#call("connect", "", undefined, { ...options, timeout: Math.ceil(deadline - performance.now()) });
-    const dialer = new Dialer(this.#platform, { accept: destination, session: this.#platform.session });
+    const dialer = new Dialer(this.#platform, { accept: mapService ?? destination, session: this.#platform.session });
     const invite = (channel: Channel, stream: string): streams.Invitation => {
       const now = performance.now();
+      const isMap = mapService !== undefined;
+      channel.ignoresError = isMap;
       const message = this.#protocol.call({
         kind: "request", destination, fields: { ...fields, stream }, timeout: Math.ceil(deadline - now),
         done: () => {},
-        failed: (error) => void (channel.joined || streams.isTicketUsed(error) || channel.close(error)),
+        // A worker refuses a suspended map with the error of a used ticket. A map can simply call again.
+        failed: (error) => void (channel.joined || (streams.isTicketUsed(error) && !isMap) || channel.close(error)),
       }, now);
       this.#turn();
       return {
@@ -214,7 +224,7 @@ export class BaseClient {
     };
     this.#dialers.add(dialer);
     try {
-      yield* streams.call(dialer, { connected, invite }, parts, deadline, signal) as AsyncGenerator<T, void>;
+      yield* streams.call(dialer, { connected, invite }, exchange, deadline, signal);
     } finally {
       this.#dialers.delete(dialer);
     }
@@ -225,8 +235,15 @@ export class BaseClient {
    * lazily. An item whose worker is lost runs again. Leaving the loop cancels the rest.
    */
   map<T = any>(destination: string, items: Iterable<unknown> | AsyncIterable<unknown>, options: Mapping = {}): AsyncGenerator<T, void> {
-    const stream = (call: Call) => BaseClient.prototype.stream.call(this, destination, null, call);
-    return new MapRun(stream, options).results(items) as AsyncGenerator<T, void>;
+    if (typeof destination !== "string") {
+      throw new TypeError(`map() takes the name of a service, not ${typeof destination}. A worker offers a function with serve(name, function)`);
+    }
+    return new MapRun({
+      service: destination,
+      call: (to, call, use) => this.#stream(to, null, call, (channel) => use(channel).then(() => []), destination).next(),
+      soon: (work) => this.#platform.soon(work),
+      warn: (text) => this.#log.warnAlways(text),
+    }, options).results(items) as AsyncGenerator<T, void>;
   }
 
   /**
@@ -438,9 +455,7 @@ export class BaseClient {
     }
     const asked = work.attach(open(job.arrived));
     if (job.arrived.ticket !== undefined && asked.headers?.[MAP_HEADER] !== undefined) {
-      const worker = { address: this.address || "restarting", host: this.#platform.host ?? "", stopping: this.#stopping.signal, handler,
-        errorOf: (thrown: unknown) => this.#errorOf(thrown, work) };
-      return this.#answerInParts(() => answerItems(asked, worker), work, job.arrived.ticket, worker.address);
+      return this.#answerItems(handler, asked, work, job.arrived.ticket);
     }
     if (job.arrived.ticket !== undefined) {
       return this.#answerInParts(() => handler(asked), work, job.arrived.ticket);
@@ -481,16 +496,52 @@ export class BaseClient {
     this.#turn();
   }
 
-  async #answerInParts(run: () => unknown, work: Work, ticket: string, address?: string): Promise<void> {
+  #dialerFor(work: Work, ticket: string): Dialer {
     const dialer = new Dialer(this.#platform, { connect: ticket });
     work.job.deadline = undefined; // it was for the beginning
     work.onCancel = () => dialer.close(new JetwayError("cancelled", "the caller has cancelled"));
     dialer.onBroken = () => work.cancel();
     this.#dialers.add(dialer);
+    return dialer;
+  }
+
+  async #answerItems(handler: ServedHandler, asked: Served, work: Work, ticket: string): Promise<void> {
+    const { service } = work.job.at;
+    const worker = this.#mapWorkers.get(service) ?? new MapWorker(service.concurrency);
+    this.#mapWorkers.set(service, worker);
+    if (worker.refuses(asked.source)) {
+      work.parts = noParts(); // without `begun`, a caller of 0.4.0 would ignore the error
+      throw new JetwayError("cancelled", "an earlier call of this map has brought no item");
+    }
+    const dialer = this.#dialerFor(work, ticket);
+    const close = () => {
+      dialer.close();
+      this.#dialers.delete(dialer);
+    };
+    const channel = await streams.reachCaller(dialer).catch((error) => {
+      close();
+      throw error;
+    });
+    work.parts = noParts();
+    await worker.answer(channel, { asked, handler, close, address: this.address || "restarting", host: this.#platform.host ?? "",
+      stopping: this.#stopping.signal, errorOf: (thrown) => this.#errorOf(thrown, work), renew: () => this.#renew(work.job) });
+  }
+
+  // Gives the frame time to leave, because the next handler may block the event loop.
+  async #renew(job: Job): Promise<void> {
+    this.#protocol.renew(job);
+    this.#turn();
+    do {
+      await new Promise<void>((resolve) => this.#platform.soon(resolve));
+    } while (this.#catchUp.isRunning);
+  }
+
+  async #answerInParts(run: () => unknown, work: Work, ticket: string): Promise<void> {
+    const dialer = this.#dialerFor(work, ticket);
     const failure = await streams.answer(dialer, (parts) => {
       work.parts = parts;
       return run();
-    }, (error) => this.#errorOf(error, work), address).finally(() => this.#dialers.delete(dialer));
+    }, (error) => this.#errorOf(error, work)).finally(() => this.#dialers.delete(dialer));
     if (failure !== undefined) {
       throw new JetwayError(failure.code, failure.message, failure.at); // for the answer to the request
     }

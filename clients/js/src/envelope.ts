@@ -1,4 +1,4 @@
-import { explained, fromHandler, JetwayError, notRun } from "./error.js";
+import { asBegun, explained, JetwayError, notRun } from "./error.js";
 import { type Frame, POSSIBLE_DUPLICATE } from "./frames.js";
 import { copy, decode, Packed, Reader } from "./msgpack.js";
 import { type Trace, traceOf } from "./trace.js";
@@ -183,7 +183,7 @@ function readFields(frame: Frame): Arrived {
       explained(envelope.error, told.host, told.detail ?? "");
     }
     if (told.begun === true) {
-      fromHandler(envelope.error);
+      asBegun(envelope.error);
     } else if (told.notRun === true && source.startsWith("router@")) {
       notRun(envelope.error);
     }

@@ -38,14 +38,6 @@ export function asBegun<T>(error: T): T {
   return mark(mark(error, "begun", true), "mayHaveRun", true);
 }
 
-/** The errors that the other end has sent. A stream that breaks has `begun`, too. */
-export const handlerErrors = new WeakSet<JetwayError>();
-
-export function fromHandler(error: JetwayError): JetwayError {
-  handlerErrors.add(error);
-  return asBegun(error);
-}
-
 /** The code and the message, for logs. */
 export function describe(error: JetwayError): string {
   return error.message === error.code ? error.code : `${error.code}: ${error.message}`;

@@ -22,6 +22,7 @@ export const RETURN = 21;
 export const BACKLOG = 23;
 export const DISCARD = 24;
 export const TOPIC = 25;
+export const RENEW = 26;
 
 export const POSSIBLE_DUPLICATE = 4; // a flag: the frame may have come before
 
@@ -87,6 +88,11 @@ export class FrameReader {
   /** True if the bytes so far end inside a frame. */
   get inFrame(): boolean {
     return this.#size > 0;
+  }
+
+  /** How many bytes have come of the body of an incomplete DATA frame. */
+  get partialData(): number {
+    return this.#needed > HEADER && this.#pieces[0]?.[LENGTH] === DATA ? this.#size - HEADER : 0;
   }
 
   /** Yields the frames that are complete with these bytes. Throws JetwayError `bad-frame` or `too-large`. */

@@ -10,8 +10,8 @@ export const PACKED = 1;
 export const ERROR = 2;
 export const PIECE_SIZE = 1 << 20;
 const ARRAY_TYPE = 78;
-const ITEM_SIZE_MAX = 2 ** 31;
-const INLINE_SIZE_MAX = 16 << 10;
+export const ITEM_SIZE_MAX = 2 ** 31;
+const SLOW_ITEM = 2000;
 
 export type Item = [form: number, content: Uint8Array, ...arrays: Uint8Array[]];
 
@@ -54,50 +54,7 @@ export function readItem([form, ...parts]: Item): unknown {
   }
 }
 
-export function partsOf(message: Message): unknown[] {
-  const following: Uint8Array[] = [];
-  const items = message.items.map(([form, content]) => {
-    if (content.length <= INLINE_SIZE_MAX) {
-      return [form, content];
-    }
-    following.push(content);
-    return [form, content.length];
-  });
-  return [{ ...message, items }, ...following];
-}
-
-export async function* messagesOf(parts: AsyncIterable<unknown>): AsyncGenerator<Message, void> {
-  const unfilled: Uint8Array[] = [];
-  let message: Message = { items: [] };
-  let size = 0;
-  const place = (part: Uint8Array | number): Uint8Array => {
-    if (part instanceof Uint8Array) {
-      return part;
-    }
-    size += part;
-    if (!(part > 0 && size <= ITEM_SIZE_MAX + 16 * PIECE_SIZE)) {
-      throw new JetwayError("bad-data", "a value has more than 2 GiB");
-    }
-    const buffer = new Uint8Array(part);
-    unfilled.push(buffer);
-    return buffer;
-  };
-  for await (const part of parts) {
-    const room = unfilled.shift();
-    if (part instanceof Uint8Array && room !== undefined && part.length <= room.length) {
-      room.set(part);
-      if (part.length < room.length) {
-        unfilled.unshift(room.subarray(part.length));
-      }
-    } else if (part instanceof Uint8Array || room !== undefined) {
-      throw new JetwayError("bad-data", "a value has another size than was announced");
-    } else {
-      size = 0;
-      const head = part as Partial<Message>;
-      message = { ...head, items: (head.items ?? []).map(([form, ...rest]) => [form, ...rest.map(place)] as Item) };
-    }
-    if (unfilled.length === 0) {
-      yield message;
-    }
-  }
+/** After an item that took so long, a worker gives the next ones back. So its caller can send them elsewhere. */
+export function stragglerTime(lastItemTime: number, transferTime: number): number {
+  return Math.max(SLOW_ITEM, 2 * lastItemTime, 4 * transferTime);
 }

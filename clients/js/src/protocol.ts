@@ -13,7 +13,7 @@ import { Discards } from "./discards.js";
 import { type Arrived, isOneWay, readEnvelope, wantsAnswer } from "./envelope.js";
 import { describe, JetwayError, notRun } from "./error.js";
 import {
-  ACK, ATTACH, BACKLOG, CANCEL, DETACH, ENVELOPE, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, kindOf, PING, PONG,
+  ACK, ATTACH, BACKLOG, CANCEL, DETACH, ENVELOPE, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, kindOf, PING, PONG, RENEW,
   RESUME, RETURN, TOPIC, WORK,
 } from "./frames.js";
 import { type Attachment, Inbox, type Job, type Service } from "./inbox.js";
@@ -31,6 +31,7 @@ import type { Trace } from "./trace.js";
 const MiB = 1 << 20;
 const MOST_OUTGOING = 64 * MiB; // that waits to be written: then calls are refused
 const MOST_ANSWERS = 8 * MiB; // that wait for a connection or a RESUME: then their handlers wait
+const RENEWALS_MAX = 4096; // that wait while the router doesn't read
 const INBOX_FULL = 8 * MiB; // then the client stops reading from an older router, if it can,
 const INBOX_REFUSES = 32 * MiB; // and otherwise refuses envelopes from here on
 const MOST_AT_ONCE = 64 << 10; // bytes of frames in one write, unless a single frame is longer
@@ -204,6 +205,13 @@ export class Protocol {
       this.#session.keepCancel(frame(CANCEL, { destination, id: number }));
     } else if (this.#phase === "up" || this.#phase === "attaching") {
       this.#urgent.push(frame(CANCEL, { destination, id: number }));
+    }
+  }
+
+  /** Restarts the clock of the pool's `run_timeout` for a job. */
+  renew({ arrived: { envelope: { source }, id } }: Job): void {
+    if (this.#hasBacklog && this.#phase === "up" && !this.#session.isStopping && this.#urgent.length < RENEWALS_MAX) {
+      this.#urgent.push(frame(RENEW, { source, id }));
     }
   }
 

@@ -38,8 +38,18 @@ export interface Caller {
   invite(channel: Channel, ticket: string): Invitation;
 }
 
+/** Uses a channel that a handler has joined, and returns the parts of the answer. */
+export type Exchange = (channel: Channel) => AsyncIterable<unknown> | Promise<unknown[]>;
+
+export function sending(parts: Parts): Exchange {
+  return (channel) => {
+    writeAll(channel, parts).then(() => channel.end(), (error) => channel.close(error));
+    return channel.read();
+  };
+}
+
 /** Yields the parts of the answer. */
-export async function* call(dialer: Dialer, caller: Caller, parts: Parts, deadline: number,
+export async function* call(dialer: Dialer, caller: Caller, exchange: Exchange, deadline: number,
   signal: AbortSignal | undefined): AsyncGenerator<unknown, void> {
   let channel: Channel | undefined;
   let request: Invitation | undefined;
@@ -69,9 +79,7 @@ export async function* call(dialer: Dialer, caller: Caller, parts: Parts, deadli
     }
     stopTimer();
     request.joined();
-    const joined = channel; // only this one gets to see the parts
-    writeAll(joined, parts).then(() => joined.end(), (error) => joined.close(error));
-    for await (const part of channel.read()) {
+    for await (const part of await exchange(channel)) {
       signal?.throwIfAborted();
       yield part;
     }
@@ -102,16 +110,19 @@ async function isJoined(channel: Channel): Promise<boolean> {
   return channel.joined;
 }
 
+export function reachCaller(dialer: Dialer): Promise<Channel> {
+  const deadline = performance.now() + JOIN_TIMEOUT;
+  const stopTimer = setDeadline(deadline, () => dialer.close(new JetwayError("no-route", "the caller can't be reached")));
+  return dialer.dial(deadline).finally(stopTimer);
+}
+
 /** Runs a handler for a streamed call, and resolves with its error, if any. Rejects only if the caller wasn't reached. */
 export async function answer<Failure extends { code: string; message: string }>(dialer: Dialer,
-  run: (parts: AsyncIterable<unknown>) => unknown, errorOf: (error: unknown) => Failure, address?: string): Promise<Failure | undefined> {
-  const late = new JetwayError("no-route", "the caller can't be reached");
-  const deadline = performance.now() + JOIN_TIMEOUT;
-  const stopTimer = setDeadline(deadline, () => dialer.close(late));
+  run: (parts: AsyncIterable<unknown>) => unknown, errorOf: (error: unknown) => Failure): Promise<Failure | undefined> {
   try {
-    const channel = await dialer.dial(deadline).finally(stopTimer);
+    const channel = await reachCaller(dialer);
     let failure: Failure | undefined;
-    channel.greetCaller(address);
+    channel.greetCaller();
     try {
       const returned = await run(channel.read());
       const result = returned instanceof Reply ? returned.data : returned;

@@ -12,7 +12,7 @@ import { promisify } from "node:util";
 
 import { Client } from "../dist/index.js";
 
-const JETWAY = process.env.JETWAY ?? fileURLToPath(new URL("../../../build/release/cli/jetway", import.meta.url));
+export const JETWAY = process.env.JETWAY ?? fileURLToPath(new URL("../../../build/release/cli/jetway", import.meta.url));
 
 const run = promisify(execFile);
 

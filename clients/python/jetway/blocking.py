@@ -20,6 +20,7 @@ from . import forks, greenlets, maps, pubsub, streams, subscriber, trace
 from .batches import pack_batch
 from .defaults import CAPABILITIES, WEIGHT
 from .engine import Engine, Lending
+from .map_rule import LOSSES_MAX, MapRule
 from .messages import not_run
 from .protocol import Call, Envelope, JetwayError, Reply, checked_headers
 from .publications import checked_name, publication_of
@@ -105,20 +106,23 @@ class Client:
 
     def map(self, destination: str, items: Iterable[Any], *, ordered: bool = True,
             return_errors: bool = False, window: int = maps.WINDOW, headers: Optional[Dict[str, str]] = None,
-            timeout: Optional[float] = None, retries: int = 0) -> Generator[Any, None, None]:
+            timeout: Optional[float] = None, retries: int = 0,
+            max_losses: int = LOSSES_MAX) -> Generator[Any, None, None]:
         """Runs the service's handler for each item, on all its workers, and yields the results in order.
 
         It reads `items` lazily, at most `window` ahead. Without `ordered`, it yields (index, result) as they finish.
         A failure raises its JetwayError, or with `return_errors` takes the place of the result. An item whose worker is
         lost runs again. `timeout` limits each wait without any worker. Leaving the loop cancels the rest.
         An item whose handler has failed runs again up to `retries` times, on another machine if one is working.
+        An item fails with `link-lost` when it has lost `max_losses` workers.
         """
         self._start()
         loop = self._loop
         if loop is None:
             raise not_run(JetwayError("closed", "this client was closed"))
         return maps.run_from_thread(loop, self._client.engine, maps.Window(items, ordered, return_errors, window),
-                                    destination, trace.outgoing(headers), timeout, retries)
+                                    maps.checked_service(destination), trace.outgoing(headers), timeout,
+                                    MapRule(retries, max_losses))
 
     def request_all(self, destination: str, data: Any = None, *, headers: Optional[Dict[str, str]] = None,
                     timeout: Optional[float] = None) -> List[Envelope]:

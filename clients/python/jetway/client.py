@@ -15,6 +15,7 @@ from .batches import pack_batch
 from .defaults import CAPABILITIES, WEIGHT
 from .engine import Engine
 from .find_router import named_router
+from .map_rule import LOSSES_MAX, MapRule
 from .messages import not_run
 from .protocol import FOREVER, Call, Envelope, JetwayError, checked_headers
 from .publications import checked_name, publication_of
@@ -104,16 +105,19 @@ class Client:
 
     def map(self, destination: str, items: Iterable[Any] | AsyncIterable[Any], *, ordered: bool = True,
             return_errors: bool = False, window: int = maps.WINDOW, headers: Optional[Dict[str, str]] = None,
-            timeout: Optional[float] = None, retries: int = 0) -> AsyncGenerator[Any, None]:
+            timeout: Optional[float] = None, retries: int = 0,
+            max_losses: int = LOSSES_MAX) -> AsyncGenerator[Any, None]:
         """Runs the service's handler for each item, on all its workers, and yields the results in order.
 
         It reads `items` lazily, at most `window` ahead. Without `ordered`, it yields (index, result) as they finish.
         A failure raises its JetwayError, or with `return_errors` takes the place of the result. An item whose worker is
         lost runs again. `timeout` limits each wait without any worker. Leaving the loop cancels the rest.
         An item whose handler has failed runs again up to `retries` times, on another machine if one is working.
+        An item fails with `link-lost` when it has lost `max_losses` workers.
         """
-        return maps.run(self.engine(), maps.Window(items, ordered, return_errors, window), destination,
-                        trace.outgoing(headers), timeout, retries)
+        return maps.run(self.engine(), maps.Window(items, ordered, return_errors, window),
+                        maps.checked_service(destination), trace.outgoing(headers), timeout,
+                        MapRule(retries, max_losses))
 
     async def request_all(self, destination: str, data: Any = None, *, headers: Optional[Headers] = None,
                           timeout: Optional[float] = None) -> List[Envelope]:

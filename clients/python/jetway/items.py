@@ -7,7 +7,9 @@ import contextlib
 import mmap
 import socket
 import sys
+import time
 from collections import deque
+from collections.abc import Callable
 from datetime import datetime
 from importlib import import_module
 from typing import Any, ClassVar
@@ -27,6 +29,9 @@ DIRECT_SIZE_MIN = 128 << 10  # for shorter frames, a read for each costs more th
 HUGE_PAGE = 2 << 20
 REUSE_BYTES = 512 << 20
 REUSE_TIME = 5.0
+ACK_INTERVAL = 0.03
+SLOW_ITEM = 2.0
+BFLOAT16 = "<V2"  # as ml_dtypes describes it. Two raw bytes are "|V2"
 # A subclass travels as its base class, as it does in a request.
 PLAIN_TYPES: tuple[tuple[Any, Any], ...] = (
     (dict, dict), ((list, tuple), list), (str, str.__str__), (int, int), (float, float), ((bytes, bytearray), bytes),
@@ -37,6 +42,15 @@ Item = list[Any]  # its form, and then its parts
 
 def size_of(item: Item) -> int:
     return len(item[1]) if len(item) == 2 else sum(map(len, item[1:]))
+
+
+def straggler_time(last_item_time: float, transfer_time: float) -> float:
+    """After an item that took so long, a worker gives the next ones back. So its caller can send them elsewhere."""
+    return max(SLOW_ITEM, 2 * last_item_time, 4 * transfer_time)
+
+
+class SilentPeerError(Exception):
+    """Ends a wait on a channel, which stays usable."""
 
 
 class Encoder:
@@ -82,6 +96,9 @@ def decode(item: Item) -> Any:
         dtype, shape, number = unpack(data)
         buffer = item[1 + number]
         dtype = dtype if type(dtype) is str else numpy.lib.format.descr_to_dtype(dtype)
+        if type(dtype) is str and dtype == BFLOAT16:
+            with contextlib.suppress(ImportError):
+                dtype = import_module("ml_dtypes").bfloat16
         array = numpy.frombuffer(bytearray(buffer) if type(buffer) is bytes else buffer, dtype)  # it refuses objects
         return array[0] if shape is None else array.reshape(shape)
 
@@ -182,6 +199,36 @@ class ItemChannel(Channel, asyncio.BufferedProtocol):
         self._messages: deque[tuple[dict[str, Any], int]] = deque()
         self._next: tuple[dict[str, Any], int] = {}, 0  # while its parts arrive
         self._unfilled: deque[memoryview] = deque()
+        self._unsent: deque[tuple[int, Any]] = deque()  # inner frames
+        self._is_worker = "connect" in hello
+        self._wants_acks = self._is_silent = False
+        self.data_queued = self._data_received = self._data_acked = 0  # bytes
+        self.filled_at = self.moved_at = self._acked_at = self._next_began = 0.0  # by time.monotonic()
+        self.transfer_time = 0.0  # of the last message that has come
+
+    @property
+    def is_receiving(self) -> bool:
+        return bool(self._unfilled) and self._buffered < BUFFER_SIZE
+
+    @property
+    def unread_items(self) -> int:
+        return sum(len(message.get("items", ())) for message, _ in self._messages)
+
+    def partial_item(self) -> memoryview:
+        """What has come of a command's result."""
+        return memoryview(self._next[0]["items"][0][1][: -len(self._unfilled[0])] if self._unfilled else b"")
+
+    async def until(self, condition: Callable[[], object]) -> None:
+        self._is_silent = False
+        await super().until(lambda: condition() or self._is_silent)
+        if self._is_silent and not condition():
+            raise SilentPeerError
+
+    def stop_waiting(self) -> None:
+        """Ends the current wait with SilentPeerError. The handler may then use the arrays of its results again."""
+        self._unsent = deque((kind, bytes(body)) for kind, body in self._unsent)
+        self._is_silent = True
+        self._changed.set()
 
     async def receive(self) -> dict[str, Any] | None:
         """Returns None at the end."""
@@ -189,15 +236,19 @@ class ItemChannel(Channel, asyncio.BufferedProtocol):
         if not self._messages:
             return None
         message, size = self._messages.popleft()
+        if self._buffered >= BUFFER_SIZE:
+            self._next_began = time.monotonic()  # the pause was not the line's
         self._buffered -= size
         if self._buffered < BUFFER_SIZE and self.transport is not None:
             self.transport.resume_reading()
         return message
 
-    def greet(self, address: str) -> None:
+    def greet(self, address: str, is_failing: bool) -> None:
         self._write_inner(HELLO, msgpack.packb({"protocol": [1], "role": "service", "address": address}))
-        greeting = {"worker": address, "host": socket.gethostname(), "idle": True, "many": True}
-        self._write_inner(VALUE, msgpack.packb(greeting))
+        self.tell(worker=address, host=socket.gethostname(), idle=True, many=True, acks=True, failing=is_failing)
+
+    def tell(self, **fields: Any) -> None:
+        self._write_inner(VALUE, msgpack.packb(fields))
 
     async def send(self, items: list[Item], **fields: Any) -> None:
         following: list[Any] = []
@@ -212,12 +263,37 @@ class ItemChannel(Channel, asyncio.BufferedProtocol):
             return len(part)
 
         heads = [[item[0], *map(place, item[1:])] for item in items]
-        await self._write_part(VALUE, msgpack.packb({**fields, "items": heads}))
+        self._unsent.append((VALUE, msgpack.packb({**fields, "items": heads})))
         for part in following:
-            view = memoryview(part)
-            for at in range(0, len(view), PIECE_SIZE):
-                await self._write_part(DATA, view[at : at + PIECE_SIZE])
+            self._queue_data(part, 0)
+        await self.flush()
+
+    def resume(self, part: bytes, received: int) -> None:
+        """Queues what a command still lacks of its item."""
+        if len(part) > INLINE_SIZE_MAX:
+            self._queue_data(part, received)
+
+    def _queue_data(self, part: Any, offset: int) -> None:
+        view = memoryview(part)
+        self.data_queued += len(view)
+        self._unsent.extend((DATA, view[at : at + PIECE_SIZE]) for at in range(offset, len(view), PIECE_SIZE))
+
+    async def flush(self) -> None:
+        while self._unsent:
+            await self.until(lambda: not self._is_full and self.error is None)
+            kind, body = self._unsent.popleft()
+            if self._is_worker and type(body) is memoryview and type(body.obj) is not bytes:
+                body = bytes(body)  # stop_waiting() can't copy what the transport holds
+            await self._write_part(kind, body)
+            self.moved_at = time.monotonic()
+        self._acknowledge()
         await self.until(lambda: not self._is_full)  # the transport may still refer to the parts
+
+    def _acknowledge(self) -> None:
+        """No message may stand between the parts of another."""
+        if self._wants_acks and self._data_acked < self._data_received and not self._unsent:
+            self._data_acked, self._acked_at = self._data_received, time.monotonic()
+            self.tell(received=self._data_received)
 
     def _write_inner(self, kind: int, body: bytes | memoryview) -> None:
         if len(body) < PIECE_SIZE // 4:
@@ -240,6 +316,7 @@ class ItemChannel(Channel, asyncio.BufferedProtocol):
         return self._unfilled[0][: self._in_place + HEADER.size] if self._in_place else self._read_buffer
 
     def buffer_updated(self, nbytes: int) -> None:
+        self.moved_at = time.monotonic()
         try:
             if self._in_place:
                 data = self._unfilled[0][:nbytes]
@@ -263,9 +340,13 @@ class ItemChannel(Channel, asyncio.BufferedProtocol):
             self.worker, self.is_joined = str(unpack(body).get("address", "")), True
         elif kind == VALUE and not self._discards:
             message, size = dict(unpack(body)), len(body)
+            if "items" not in message:
+                self._messages.append((message, size))
+                self._buffered += size
+                return
             if self._unfilled:
                 raise ValueError("a message before the end of the last one")
-            for item in message.get("items", ()):
+            for item in message["items"]:
                 for index in range(1, max(2, len(item))):
                     if type(item[index]) is not bytes:
                         size += item[index]
@@ -273,12 +354,15 @@ class ItemChannel(Channel, asyncio.BufferedProtocol):
                             raise ValueError("a value of more than 2 GiB")
                         item[index] = _Pages.allocate(item[index])
                         self._unfilled.append(item[index])
-            self._next = message, size
+            self._next, self._next_began = (message, size), self.moved_at
+            self._wants_acks |= message.get("acks") is True
             self._fill(memoryview(b""))
 
     def _fill(self, data: memoryview) -> None:
         if self._discards:
             return
+        self._data_received += len(data)
+        self.filled_at = self.moved_at
         while data:
             place = self._unfilled.popleft()
             count = min(len(place), len(data))
@@ -287,7 +371,10 @@ class ItemChannel(Channel, asyncio.BufferedProtocol):
             data = data[count:]
             if count < len(place):
                 self._unfilled.appendleft(place[count:])
+        if not self._unfilled or self.moved_at >= self._acked_at + ACK_INTERVAL:
+            self._acknowledge()
         if not self._unfilled:
+            self.transfer_time = self.moved_at - self._next_began
             self._messages.append(self._next)
             self._buffered += self._next[1]
             self._next = {}, 0

@@ -13,7 +13,7 @@ from . import trace
 from .cancellation import Cancellation
 
 (HELLO, ENVELOPE, ANNOUNCE, ACK, PING, PONG, ATTACH, DETACH, HOLD, RESUME, GOODBYE, STREAM, DATA, END) = range(1, 15)
-CANCEL, VALUE, WORK, RETURN, BACKLOG, DISCARD, TOPIC = 18, 19, 20, 21, 23, 24, 25
+CANCEL, VALUE, WORK, RETURN, BACKLOG, DISCARD, TOPIC, RENEW = 18, 19, 20, 21, 23, 24, 25, 26
 POSSIBLE_DUPLICATE = 4            # a flag
 
 HEADER = struct.Struct(">IBBBB")  # length, kind, flags, hops, size of the pin

@@ -28,7 +28,7 @@ from .batches import SendBatch
 from .discards import Discards
 from .holds import Hold
 from .messages import (ACK, AFTER_LENGTH, ATTACH, BACKLOG, CALL_KEY, CANCEL, DATA_KEY, DETACH, ENVELOPE, GOODBYE,
-                       HEADER, HELLO, HOLD, MAP_HEADER, MAX_FRAME, NIL, PING, PONG, RESUME, RETURN, TOPIC, WORK,
+                       HEADER, HELLO, HOLD, MAP_HEADER, MAX_FRAME, NIL, PING, PONG, RENEW, RESUME, RETURN, TOPIC, WORK,
                        Envelope, Frame, FrameReader, JetwayError, Reply, UnreadableData, as_begun, cancellation_of,
                        error_fields, frame, not_run, read_envelope, trace_of, unpack)
 from .records import (ANSWER, GATHER, OF_TOPICS, REQUEST, SEND, SERVE, Call, Job, Origin, Service, answer_fields,
@@ -260,6 +260,14 @@ class Core:
             self._restart.cancels.append(cancel)
         elif self.address:
             self._control.append(cancel)
+
+    def renew(self, job: Job) -> None:
+        """Restarts the clock of the pool's `run_timeout`."""
+        if self._has_backlog and self.address and not (self._goodbye or self._restart.is_under_way):
+            asked = job.envelope
+            renewal = frame(RENEW, self._pack({"source": asked.reply_to or asked.source, "id": asked.id}))
+            if renewal not in self._control:  # the router may not be reading
+                self._control.append(renewal)
 
     def forget(self, call: Call) -> None:
         """The same as cancel(), but its handler goes on."""

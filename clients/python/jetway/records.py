@@ -53,7 +53,7 @@ class Service:
     """A name that this client serves."""
 
     __slots__ = ("name", "entry", "concurrency", "handler", "waiting", "running", "attached", "was_attached",
-                 "refusal", "call")
+                 "refusal", "call", "maps")
 
     def __init__(self, name: str, entry: dict[str, Any], concurrency: int, handler: Any, call: Call) -> None:
         self.name = name
@@ -66,6 +66,7 @@ class Service:
         self.was_attached = False       # the same on the connection before
         self.refusal: JetwayError | None = None
         self.call: Call | None = call  # until the router has the name for the first time
+        self.maps: Any = None           # what `jetway.map_worker` remembers between calls
 
 
 class Job:

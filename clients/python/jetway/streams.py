@@ -11,7 +11,7 @@ from typing import Any
 
 from .channel import Channel
 from .engine import Engine
-from .messages import Envelope, JetwayError, Reply, as_begun, cancellation_of, not_run
+from .messages import MAP_HEADER, Envelope, JetwayError, Reply, as_begun, cancellation_of, not_run
 from .records import Call
 from .restart import REDIAL_PAUSE
 
@@ -133,8 +133,10 @@ async def _join(
 
     def on_answer(answer: asyncio.Future[Any]) -> None:
         error = answer.exception()
-        # With `cancelled`, another handler has got a copy of the request, and is joining.
-        if isinstance(error, JetwayError) and not channel.is_joined and (error.code != "cancelled" or error.begun):
+        # With `cancelled`, another handler has got a copy of the request, and is joining. But that is also how
+        # a worker refuses a map that was suspended, and a map can simply call again.
+        if isinstance(error, JetwayError) and not channel.is_joined and (
+                error.code != "cancelled" or error.begun or MAP_HEADER in (headers or ())):
             channel.close(error)
 
     if channel.error is not None:
@@ -165,10 +167,10 @@ async def _join(
 
 async def begin_call(
     engine: Engine, destination: str, data: Any, headers: dict[str, str] | None, deadline: float,
-    kind: type[Channel] = Channel,
+    kind: type[Channel] = Channel, *, service: str = "",
 ) -> tuple[Channel, Call]:
     """Returns when a handler has joined. If the router restarts before that, it begins again with a new ticket."""
-    hello = {"accept": destination, "session": engine.core.session.id}
+    hello = {"accept": service or destination, "session": engine.core.session.id}
     while True:
         await engine.connected(deadline)
         channel = await open_channel(engine, hello, "link-lost", deadline, kind)

@@ -36,3 +36,12 @@ class Reading(unittest.IsolatedAsyncioTestCase):
                 got = [part for _, part in (await channel.receive())["items"]]
                 self.assertEqual(got, parts, seed)
                 self.assertTrue(any(buffer.obj is got[0].obj for buffer in buffers), seed)
+
+    def test_bfloat16_gets_its_type_if_ml_dtypes_is_installed(self):
+        numpy, ml_dtypes = mock.Mock(), mock.Mock()
+        cases = ("<V2", ml_dtypes, ml_dtypes.bfloat16), ("<V2", None, "<V2"), ("|V2", ml_dtypes, "|V2")
+        for sent, module, read in cases:
+            array = msgpack.ExtType(items.ARRAY_TYPE, msgpack.packb([sent, [1], 1]))
+            with mock.patch.dict("sys.modules", numpy=numpy, ml_dtypes=module):
+                items.decode([items.PACKED, msgpack.packb(array), b"ab"])
+            numpy.frombuffer.assert_called_with(b"ab", read)

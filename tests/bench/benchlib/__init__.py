@@ -6,6 +6,7 @@
     vpns        starts Nebula and wireguard-go beside a joined mesh
     idle        gives a router idle connections and services
     loads       runs the load generators
+    map_*       the mesh and the loads of tests/bench/maps
     rounds      repeats measurements in turn, and takes medians and ratios
     report      prints tables and JSON
 

@@ -2,12 +2,16 @@
 
 import asyncio
 import itertools
+import os
+import signal
 import sys
 import threading
+import unittest
+from unittest import mock
 
 import numpy as np
 
-from tests.fixtures.harness import BINARY, until
+from tests.fixtures.harness import BINARY, ROOT, until
 from tests.fixtures.meshes.map_mesh import MapMesh
 
 import jetway.blocking  # isort: skip
@@ -19,6 +23,13 @@ with Client() as client:
     client.serve("work", lambda job: os._exit(0))
     client.run()
 """
+CHECKED_MAP = """
+from jetway.blocking import Client
+with Client() as client:
+    results = client.map("work", range(2), max_losses=1)
+    assert [set(result[::1000]) for result in results] == [{number} for number in range(2)]
+"""
+long = unittest.skipUnless(os.environ.get("JETWAY_LONG"), "only with JETWAY_LONG=1")
 
 
 class Maps(MapMesh):
@@ -126,3 +137,65 @@ class Maps(MapMesh):
                 return [result async for result in client.map("work", numbers())]
 
         self.assertEqual(asyncio.run(run()), list(range(0, 200, 2)))
+
+    def test_max_losses_ends_an_item_and_a_function_is_refused(self):
+        self.start_worker("rented", sys.executable, "-Bc", FRAGILE_WORKER).wanted = True
+        self.assertEqual(next(self.client().map("work", [1], max_losses=1, return_errors=True)).code, "link-lost")
+        with self.assertRaisesRegex(TypeError, "name of a service"):
+            self.client().map(abs, [1])
+
+    def test_a_command_is_not_repeated_after_a_restart_of_either_router(self):
+        runs, gate = self.world.folder / "runs", self.world.folder / "gate"
+        self.start_worker("rented", BINARY, "serve", "work", "--exec",
+                          f"echo >>{runs}; until rm {gate} 2>/dev/null; do sleep 0.1; done; cat")
+        items, results, client = [os.urandom(500_000), b"small"], [], self.client()
+        self.world.in_background(lambda: results.extend(client.map("work", items)))
+        for count, machine in enumerate(("rented", "hub"), 1):
+            until(lambda count=count: runs.exists() and len(runs.read_text()) == count, 60)
+            self.routers[machine].end()
+            gate.touch()
+            self.start(machine)
+            until(lambda count=count: len(results) == count, 60)
+        self.assertEqual((results == items, len(runs.read_text())), (True, 2))
+
+    @mock.patch("jetway.map_worker.SILENCE_TIMEOUT", 1)
+    def test_a_suspended_caller_holds_no_slot_and_loses_no_result(self):
+        reused, has_begun, is_stopped = np.zeros(16_000_000, "u1"), threading.Event(), threading.Event()
+
+        def fill(job):
+            has_begun.set()
+            is_stopped.wait(30)
+            reused[:] = job.data
+            return reused if job.data < 2 else "other"
+        self.work(fill)
+        caller = self.world.process("caller", sys.executable, "-Bc", CHECKED_MAP, env={
+            "JETWAY_SOCKET": str(self.routers["hub"].socket), "PYTHONPATH": str(ROOT / "clients/python")})
+        caller.wanted = True
+        self.assertTrue(has_begun.wait(30))
+        caller.signal(signal.SIGSTOP)
+        is_stopped.set()
+        other = self.client().request("work", 9).data
+        caller.signal(signal.SIGCONT)
+        self.assertEqual((other, caller.wait(60)), ("other", 0))
+
+    @long
+    def test_run_timeout_applies_to_each_item(self):
+        self.succeeds(self.at("hub", "policy", "work", "pool", "wait=1h", "run_timeout=3s"))
+        self.work(lambda job: job.cancelled.wait(job.data))
+        with mock.patch("jetway.map_call.Call._lifetime", return_value=60):
+            *short, endless = self.client().map("work", [0.5] * 10 + [60], max_losses=1, return_errors=True)
+        self.assertEqual((short, endless.code), ([False] * 10, "link-lost"))
+
+    @long
+    def test_an_idle_slot_takes_the_item_that_waits_behind_a_straggler(self):
+        runs = []
+
+        def run(job):
+            runs.append(job.data)
+            if job.data == 2:
+                until(lambda: len(set(runs)) == 8, 30)
+            return job.cancelled.wait(1.1)
+        self.work(run, concurrency=2)
+        with mock.patch("jetway.map_call.Call._lifetime", return_value=60):
+            self.assertEqual(list(self.client().map("work", range(8))), [False] * 8)
+        self.assertEqual(sorted(runs), list(range(8)))

@@ -301,6 +301,38 @@ TEST_SUITE("router.jobs") {
         CHECK(std::ranges::equal(answer.view().in_reply_to, number(1)));
     }
 
+    TEST_CASE("only the RENEW of its own worker restarts a job's running time, and not its age") {
+        Star mesh("pool run_timeout=3s");
+        Peer& worker = pool_worker(mesh, "c");
+        submit(*mesh.caller, 1);
+        mesh.run();
+        const Got job = worker.only();
+        const PoolJob* running =
+            mesh.pools("c").running().jobs().find({job.view().source, job.view().id});
+        REQUIRE(running != nullptr);
+        const base::Instant began = running->began;
+        Bytes body;
+        envelope::append_cancel_for_service(body, {job.view().source, job.view().id});
+        const auto keep_renewing = [&](Peer& peer) {
+            for (int step = 0; step < 30; ++step) {
+                peer.say(Kind::renew, body);
+                mesh.wait(seconds(1));
+            }
+        };
+        worker.say(Kind::renew, text("no map"));
+        keep_renewing(worker);
+        REQUIRE(mesh.caller->envelopes().empty());
+        CHECK_FALSE(running->is_hung);
+        CHECK((running->began == began));
+
+        const auto stored = read_handover(write_handover({.machine = "c", .jobs = {*running}}));
+        REQUIRE(stored);
+        CHECK((stored->jobs.at(0).renewed_after >= seconds(29)));
+
+        keep_renewing(mesh.service("c"));
+        CHECK(mesh.caller->error() == "timeout");
+    }
+
     TEST_CASE("a cancellation reaches a worker after an outage") {
         Star mesh("pool");
         Peer& worker = pool_worker(mesh, "c");
@@ -393,6 +425,7 @@ TEST_SUITE("router.jobs") {
         auto old = nlohmann::json::from_msgpack(
             write_handover({.machine = "a", .jobs = {{.service = "farm", .client = 5}}}));
         old["jobs"][0].erase("job_id");
+        old["jobs"][0].erase("renewed_after");
         REQUIRE(old.erase("kept_jobs") + old["jobs"][0].erase("attempt") +
                     old["jobs"][0].erase("is_orphan") ==
                 3);

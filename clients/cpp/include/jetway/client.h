@@ -78,7 +78,8 @@ public:
         constexpr bool answers_later = std::is_invocable_v<Function&, const Envelope&, Answer>;
         const bool has_threads =
             !answers_later && (serving.concurrency > 1 || takes_stream<Function>());
-        engine().serve(entry, {wrap(std::move(handler)), answers_later}, serving.concurrency,
+        engine().serve(entry, {wrap(std::move(handler)), answers_later, takes_stream<Function>()},
+                       serving.concurrency,
                        has_threads ? detail::Runner::threads : detail::Runner::main);
     }
 

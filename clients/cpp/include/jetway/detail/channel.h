@@ -122,6 +122,15 @@ public:
         is_aborted_ = true;
         ::shutdown(socket_.get(), SHUT_RDWR);
     }
+    // Drops a part if one has come, and never waits. Returns false once the stream has ended or broken.
+    bool skip_part() {
+        try {
+            Frame frame;
+            return next_inner(frame, Time::min(), -1) || !heard_end_;
+        } catch (const JetwayError&) {
+            return false;
+        }
+    }
     bool has_heard_end() const { return heard_end_; }
     bool is_broken() const {
 #ifdef POLLRDHUP

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "jetway/detail/log.h"
+#include "jetway/detail/map_calls.h"
 #include "jetway/detail/services.h"
 #include "jetway/detail/signals.h"
 #include "jetway/detail/topic_engine.h"
@@ -482,6 +483,12 @@ private:
         } catch (const JetwayError& error) {
             return answer(job.number, trace, {}, &error);
         }
+        if (MapCalls::wants(job)) {
+            const std::lock_guard<std::mutex> lock(mutex_);
+            map_calls_.hold(job, channel, Clock::now());
+            wire_.wake();
+            return;
+        }
         const Cancellation cancellation = job.incoming.envelope.cancellation;
         cancellation.follow_stream([channel] { return channel->is_broken(); },
                                    [channel] { channel->abort(); });
@@ -645,9 +652,12 @@ private:
         for (; runners_ > 0 && signals_seen_ != signals; ++signals_seen_) {
             services_.on_stop_signal(now, options_.shutdown_timeout);
         }
+        if (map_calls_.turn(services_, now)) {
+            show_due();
+        }
         const bool had_set_aside = inbox_.has_set_aside();
         Time next = services_.turn(now, [this] { wire_.flush(); });
-        next = std::min({next, log_.flush(now), topics_.turn(now)});
+        next = std::min({next, log_.flush(now), topics_.turn(now), map_calls_.next_turn()});
         const bool may_gather = std::exchange(arrivals_, 0) > 1 && options_.batch_writes;
         if (may_gather || has_gathered_) {  // see flush_or_gather()
             next = std::min(next, now + write_delay_max);
@@ -702,6 +712,7 @@ private:
     Protocol protocol_;
     Services services_{protocol_};
     Inbox& inbox_ = services_.inbox();
+    MapCalls map_calls_;
     Wire wire_;
     TopicEngine topics_{mutex_,
                         protocol_.topics(),

@@ -32,6 +32,7 @@ enum class FrameKind : std::uint8_t {
     backlog = 23,
     discard = 24,
     topic = 25,
+    renew = 26,
 };
 
 constexpr std::size_t header_size = 8;

@@ -25,6 +25,7 @@ struct Handler {
     // `stream` is null unless the call is a streamed one.
     std::function<void(const Envelope&, const Answer&, Stream* stream)> call;
     bool answers_later = false;  // otherwise its job ends when it returns
+    bool takes_stream = false;
 };
 
 // Who runs a handler. One that wants several threads has threads of its own in Client::run().
@@ -166,6 +167,12 @@ public:
             ++finished_;
         }
         return since.has_value();
+    }
+
+    // Returns null if the job has ended.
+    const Asked* find_job(std::uint64_t number) const {
+        const auto found = asked_.find(number);
+        return found != asked_.end() ? &found->second : nullptr;
     }
 
     // The handler has answered. Returns nothing if it had done so before, or is too late.

@@ -127,6 +127,12 @@ public:
         }
     }
 
+    void renew(const std::string& source, const Value& id) {
+        if (state_ == State::up && has_backlog_ && !calls_.is_suspended()) {
+            write(FrameKind::renew, Value::Map{{"source", source}, {"id", id}});
+        }
+    }
+
     // Detaches all services for good. `done` is called when nothing more can come for them.
     void detach_all(std::function<void()> done) {
         Value::Array names;
@@ -621,7 +627,7 @@ private:
     std::string address_;
     bool has_calls_ = false;    // the router takes CANCEL
     bool has_jobs_ = false;     // it takes WORK, and may continue the session
-    bool has_backlog_ = false;  // it takes BACKLOG and DISCARD
+    bool has_backlog_ = false;  // it takes BACKLOG, DISCARD and RENEW
     bool was_greeted_ = false;
     Time restart_ends_ = Time::max();
     FrameReader reader_;

@@ -73,6 +73,13 @@ public:
         return jobs;
     }
 
+    // Restarts the job's clock for the `run_timeout` of its pool.
+    void renew(std::uint64_t job) {
+        if (const Asked* asked = inbox_.find_job(job); asked != nullptr && !asked->asker.empty()) {
+            protocol_.renew(asked->asker, asked->id);
+        }
+    }
+
     // Handlers wait while the router reads their answers too slowly.
     bool has_job(Runner runner) const {
         return inbox_.has_job(runner) && protocol_.calls().has_room_for_answers();

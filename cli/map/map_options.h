@@ -1,0 +1,38 @@
+// The options of `jetway map`, and one of its inputs.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "router/services/map_rule.h"
+
+namespace jetway::cli {
+
+struct MapOptions {
+    std::string service;
+    std::vector<std::string> paths;
+    std::string list;  // of further paths
+    std::string out;
+    std::string suffix;
+    std::vector<std::string> headers;
+    services::MapRule::Options rule{.retries_rejected = true};
+    base::Duration run_timeout{};  // of the pool
+    bool has_folder_outputs = false;
+    bool updates = false;
+    bool keeps_newline = false;
+    bool json = false;
+
+    // Otherwise the inputs are the lines of standard input.
+    bool has_files() const { return !paths.empty() || !list.empty(); }
+};
+
+struct MapInput {
+    std::string text{};                    // a path, or a line
+    std::string output{};                  // empty for standard output
+    std::optional<base::Error> problem{};  // then it fails without a run
+    std::uint64_t size = 0;
+};
+
+}  // namespace jetway::cli

@@ -1,0 +1,137 @@
+#include "cli/map/output_file.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+
+#include <array>
+#include <filesystem>
+#include <set>
+
+#include "cli/map/disk.h"
+#include "envelope/digest.h"
+#include "runtime/io/files/file.h"
+
+namespace jetway::cli {
+
+namespace {
+
+constexpr const char* stamp_attribute = "user.jetway.input";
+
+base::Result<void> disk_result(int returned) {
+    return returned >= 0 ? base::Result<void>() : last_disk_error();
+}
+
+}  // namespace
+
+std::string stamp_of(const MapInput& input, const MapOptions& options) {
+    struct stat found {};
+    if (options.has_files() && ::stat(input.text.c_str(), &found) != 0) {
+        return {};
+    }
+    std::string headers;
+    for (const std::string& header : std::set(options.headers.begin(), options.headers.end())) {
+        headers += header + '\0';
+    }
+    return std::to_string(found.st_size) + " " + std::to_string(found.st_mtim.tv_sec) + " " +
+           std::to_string(found.st_mtim.tv_nsec) + " " +
+           (headers.empty() ? "-" : envelope::sha256_hex(base::as_bytes(headers)).substr(0, 16));
+}
+
+bool is_outdated(const MapInput& input, const MapOptions& options) {
+    std::array<char, 128> stamp{};
+    if (::getxattr(input.output.c_str(), stamp_attribute, stamp.data(), stamp.size() - 1) > 0) {
+        return stamp.data() != stamp_of(input, options);
+    }
+    std::error_code ignored;
+    return options.has_files() && std::filesystem::last_write_time(input.text, ignored) >
+                                      std::filesystem::last_write_time(input.output, ignored);
+}
+
+OutputFile::~OutputFile() {
+    file_.reset();
+    for (std::error_code ignored; const std::string& path : hidden_paths_) {
+        std::filesystem::remove_all(path, ignored);
+    }
+}
+
+const std::string& OutputFile::new_hidden_path() {
+    const std::size_t number = std::hash<std::string>{}(path_) + hidden_paths_.size();
+    hidden_paths_.push_back(io::folder_of(path_) + "/.jetway-" + std::to_string(::getpid()) + "-" +
+                            std::to_string(number));
+    std::error_code ignored;
+    std::filesystem::remove_all(hidden_paths_.back(),
+                                ignored);  // of a killed map with the same process id
+    return hidden_paths_.back();
+}
+
+base::Result<void> OutputFile::with_path(const base::Result<void>& result) const {
+    return result ? result
+                  : base::Error{result.error().code,
+                                "can't write " + path_ + ": " + result.error().detail};
+}
+
+base::Result<void> OutputFile::write(base::ByteView bytes) {
+    if (!file_) {
+        const std::string folder = io::folder_of(path_);
+        if (std::error_code failed; std::filesystem::create_directories(folder, failed), failed) {
+            errno = failed.value();
+            return with_path(last_disk_error());
+        }
+        file_.emplace(io::is_missing("/proc/self/fd")
+                          ? -1
+                          : ::open(folder.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0666));
+        if (file_->get() < 0) {  // this file system has no files without a name
+            file_.emplace(::open(new_hidden_path().c_str(),
+                                 O_CREAT | O_TRUNC | O_WRONLY | O_NOFOLLOW | O_CLOEXEC, 0666));
+        }
+    }
+    return with_path(file_->get() < 0 ? last_disk_error() : write_whole(file_->get(), bytes));
+}
+
+base::Result<void> OutputFile::commit_file() {
+    const int file = file_->get();
+    ::fsetxattr(file, stamp_attribute, options_.stamp.data(), options_.stamp.size(), 0);
+    const bool is_unnamed = hidden_paths_.empty();
+    base::Result<void> done =
+        sync_and_close(is_unnamed ? ::fcntl(file, F_DUPFD_CLOEXEC, 3) : file_->release());
+    if (done && is_unnamed) {
+        const std::string unnamed = "/proc/self/fd/" + std::to_string(file);
+        const std::string& name = options_.replaces ? new_hidden_path() : path_;
+        done = disk_result(
+            ::linkat(AT_FDCWD, unnamed.c_str(), AT_FDCWD, name.c_str(), AT_SYMLINK_FOLLOW));
+        if (std::error_code ignored; !options_.replaces) {  // another map may have been first
+            return std::filesystem::is_regular_file(path_, ignored) ? base::Result<void>() : done;
+        }
+    }
+    return done ? disk_result(::rename(hidden_paths_.back().c_str(), path_.c_str())) : done;
+}
+
+base::Result<void> OutputFile::commit_folder() {
+    base::Result<void> done;
+    if (!hidden_paths_.empty()) {
+        done = sync_and_close(file_->release());
+        done = done ? disk_result(
+                          file_.emplace(::open(hidden_paths_.back().c_str(), O_RDONLY | O_CLOEXEC))
+                              .get())
+                    : done;
+    }
+    const std::string folder = new_hidden_path();
+    done = done ? disk_result(::mkdir(folder.c_str(), 0777)) : done;
+    ::setxattr(folder.c_str(), stamp_attribute, options_.stamp.data(), options_.stamp.size(), 0);
+    done = done ? unpack_folder(file_->get(), folder) : done;
+    if (std::error_code ignored; done && std::filesystem::is_directory(path_, ignored)) {
+        if (!options_.replaces) {
+            return done;  // another map has been first
+        }
+        done = disk_result(::rename(path_.c_str(), new_hidden_path().c_str()));
+    }
+    return done ? disk_result(::rename(folder.c_str(), path_.c_str())) : done;
+}
+
+base::Result<void> OutputFile::commit() {
+    const base::Result<void> done = options_.is_folder ? commit_folder() : commit_file();
+    return done ? io::sync_folder(io::folder_of(path_)) : with_path(done);
+}
+
+}  // namespace jetway::cli

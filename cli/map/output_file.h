@@ -1,0 +1,49 @@
+// OutputFile: an output of a map, which gets its name only when it is whole and on disk.
+//
+// Its *stamp* says what it was made from. That is the extended attribute `user.jetway.input`, so
+// that `--out` has nothing but outputs.
+#pragma once
+
+#include "base/bytes.h"
+#include "cli/map/map_options.h"
+#include "runtime/io/loop/descriptor.h"
+
+namespace jetway::cli {
+
+// The size and the modification time of a file, and a hash of the headers. It is empty if the file is gone.
+std::string stamp_of(const MapInput& input, const MapOptions& options);
+// True if the input's output was made from something else. Without a stamp, their times decide.
+bool is_outdated(const MapInput& input, const MapOptions& options);
+
+class OutputFile {
+public:
+    struct Options {
+        std::string stamp{};
+        bool is_folder = false;  // then write() takes its archive
+        bool replaces = false;
+    };
+
+    OutputFile(std::string path, Options options)
+        : path_(std::move(path)), options_(std::move(options)) {}
+    ~OutputFile();
+    OutputFile(const OutputFile&) = delete;
+    OutputFile& operator=(const OutputFile&) = delete;
+
+    // The errors are those of cli/map/disk.h.
+    base::Result<void> write(base::ByteView bytes);
+    // It waits for the disk. Any thread may call it.
+    base::Result<void> commit();
+
+private:
+    base::Result<void> commit_file();
+    base::Result<void> commit_folder();
+    const std::string& new_hidden_path();
+    base::Result<void> with_path(const base::Result<void>& result) const;
+
+    std::string path_;
+    Options options_;
+    std::vector<std::string> hidden_paths_;  // they are removed in the end
+    std::optional<io::Descriptor> file_;
+};
+
+}  // namespace jetway::cli

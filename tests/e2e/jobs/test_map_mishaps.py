@@ -1,0 +1,111 @@
+"""`jetway map` tells the truth about its outputs, and a failure hits only its cause: docs/map.md."""
+
+import os
+import signal
+import unittest
+
+from tests.e2e.agents.test_agent import needs_namespaces
+from tests.e2e.jobs.test_map import COPY, FileMesh
+from tests.fixtures.harness import until
+
+
+class GatedMesh(FileMesh):
+    def gated_worker(self, *options):
+        """Each command notes its slot, and waits for a byte from `self.passes`."""
+        gate, self.journal = self.world.folder / "gate", self.world.write("journal", "")
+        os.mkfifo(gate)
+        self.passes = self.world.stack.enter_context(gate.open("r+b", buffering=0))
+        return self.worker(f"echo $JETWAY_SLOT >>{self.journal}; head -c 1 {gate}; {COPY}", "--files", *options)
+
+    def runs(self):
+        return sorted(self.journal.read_text().split())
+
+
+class Outputs(GatedMesh):
+    def test_a_folder_arrives_whole_and_is_replaced_whole(self):
+        self.write({"a": b"one"})
+        self.worker('cd "$JETWAY_OUT"; mkdir deep; echo $JETWAY_HEADER_Q >"deep/$(cat "$JETWAY_IN")"', "--files")
+        self.succeeds(self.map("--folders", "--header", "q=7"))
+        self.write({"a": b"other"})
+        os.utime(self.out / "a", (1, 1))
+        self.fails(self.map("--folders", "--header", "q=7"), 0, f"{self.inputs}/a or --header has changed")
+        self.assertEqual(self.outputs(), {"a/deep/one": b"7\n"})
+        self.succeeds(self.map("--folders", "--header", "q=8", "--update"))
+        self.assertEqual(self.outputs(), {"a/deep/other": b"8\n"})
+        self.fails(self.map("--folders", "--header", "q=8", "--update"), 0, "0 done, 0 failed, 1 had")
+
+    def test_it_names_empty_outputs_and_dropped_files(self):
+        self.write({"a": b""})
+        self.worker(f'{COPY}; touch "$JETWAY_OUT-0.ts"', "--files")
+        done = self.map()
+        self.fails(done, 0, "1 output is empty")
+        self.fails(done, 0, "out-0.ts, which is dropped")
+
+    def test_a_list_keeps_its_paths_and_bad_entries_fail_alone(self):
+        self.write({"deep/a": b"1", "unlisted": b"2", "n" * 255: b"3"})
+        self.worker("cat")
+        done = self.at("hub", "map", "work", "--files-from", "-", "--out", self.out, "--suffix", ".x",
+                       stdin=f"\ufeff./deep/a\r\nmissing\r\n{'n' * 255}\r\n", inside=["env", "-C", self.inputs])
+        self.fails(done, 1, "1 done, 2 failed")
+        self.assertEqual(self.outputs(), {"deep/a.x": b"1"})
+
+    def test_lines(self):
+        self.worker("wc -c")
+        self.assertEqual(self.succeeds(self.at("hub", "map", "work", "--newline", stdin="\ufeffab\r\nc")), "3\n2\n")
+        done = self.at("hub", "map", "work", stdin=f"a\n{'x' * 2**21}\nbc\n")
+        self.fails(done, 2, "more than 1 MiB")
+        self.assertEqual(done.stdout, "1\n2\n")
+        done = self.at("hub", "map", "work", inside=["sh", "-c", 'echo a | iconv -t UTF-16 | "$@"', "-"])
+        self.fails(done, 2, "UTF-16")
+
+    def test_an_input_that_grows_runs_again(self):
+        self.write({"a": b"half"})
+        self.gated_worker()
+        caller = self.begin_map()
+        until(self.runs)
+        files = self.write({"a": b"half and half"})
+        self.passes.write(b"..")
+        self.assertEqual((caller.wait(30), self.outputs()), (0, files))
+
+
+class Causes(GatedMesh):
+    def test_equal_failures_are_grouped_and_a_broken_worker_then_costs_no_input(self):
+        files = self.write({str(number): b"x" for number in range(8)})
+        self.worker('printf "\\tno GPU for $JETWAY_IN" >&2; exit 1', "--files", machine="hub")
+        self.assertEqual(self.map().stderr.count("\tno GPU"), 2, "at once, and at the end")
+        self.worker(COPY, "--files")
+        self.succeeds(self.map(timeout=60))
+        self.assertEqual(self.outputs(), files)
+
+    @needs_namespaces
+    def test_a_full_worker_costs_no_input(self):
+        files = self.write({str(number): bytes(300_000) for number in range(6)})
+        small = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs -o size=400k none "$0"; exec "$@"', self.scratch]
+        self.worker(COPY, "--files", machine="hub", inside=small)
+        self.worker(COPY, "--files")
+        self.succeeds(self.map(timeout=60))
+        self.assertTrue(self.outputs() == files)
+
+    def test_no_command_is_repeated_after_a_restart_of_either_router(self):
+        files = self.write({name: os.urandom(500_000) for name in "ab"})
+        self.gated_worker("--jobs", 2)
+        caller = self.begin_map()
+        until(lambda: len(self.runs()) == 2)
+        for count, machine in enumerate(("rented", "hub"), 1):
+            self.routers[machine].end()
+            self.passes.write(b".")
+            self.start(machine)
+            until(lambda count=count: len(self.outputs()) == count, 60)
+        self.assertEqual((caller.wait(30), self.outputs() == files, self.runs()), (0, True, ["0", "1"]))
+
+    @unittest.skipUnless(os.environ.get("JETWAY_LONG"), "only with JETWAY_LONG=1")
+    def test_a_suspended_map_holds_no_slot(self):
+        files = self.write({str(number): bytes(500_000) for number in range(10)})
+        self.gated_worker()
+        caller = self.begin_map()
+        until(self.runs)
+        caller.signal(signal.SIGSTOP)
+        self.passes.write(b"." * 20)
+        other = self.at("hub", "map", "work", stdin="x", timeout=90)
+        caller.signal(signal.SIGCONT)
+        self.assertEqual((other.stdout, caller.wait(60), self.outputs() == files), ("x\n", 0, True))
