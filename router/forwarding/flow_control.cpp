@@ -318,11 +318,14 @@ FlowControl::Keeping FlowControl::keep(Transit& transit, base::Instant now) {
     const std::uint32_t most = service != nullptr ? service->policy->breaker.pending : 0;
     const Connection* from = connections_.find(transit.from);
     const bool is_paused_late = from != nullptr && from->forwarding.backlog.is_reported;
+    // What a neighbour has handed to its link can't be called back, however late it hears of the hold.
+    const std::size_t in_flight_max = from != nullptr && from->neighbour != 0
+                                          ? std::min(options_.unacknowledged, 3 * options_.queue)
+                                          : (is_paused_late ? options_.queue : 0);
     const std::size_t bytes_max =
         transit.has_had_room
             ? options_.held
-            : options_.queue + std::max(is_paused_late ? options_.queue : 0,
-                                        options_.large_frame_room(transit.body.size()));
+            : options_.queue + std::max(in_flight_max, options_.large_frame_room(transit.body.size()));
     if ((most > 0 && held->waiting.size() >= most) ||
         waiting_bytes() + transit.body.size() > options_.held || has_used_its_bytes(transit.pin) ||
         !held->waiting.add(transit, with_room_for_entries(bytes_max, held->waiting, options_),

@@ -249,6 +249,16 @@ TEST_SUITE("router.flow_control") {
         CHECK(a.keep(sender, "far") == FlowControl::Keeping::no_room);
     }
 
+    TEST_CASE("a held destination has room for what a link has in flight, and no more") {
+        Machine a;
+        a.options.unacknowledged = 2 * a.options.queue;
+        a.flow.on_hold(a.b, "far@b", a.now);
+        while (a.keep(*a.connections.find(a.b.terminal), "far") == FlowControl::Keeping::waits) {
+        }
+        CHECK(a.flow.waiting_bytes() > a.options.high_mark() + a.options.unacknowledged);
+        CHECK(a.flow.waiting_bytes() < 4 * a.options.queue);
+    }
+
     TEST_CASE("one machine gets half of the held destinations") {
         Machine a;
         for (std::size_t i = 0; i < FlowControl::most_destinations; ++i) {
