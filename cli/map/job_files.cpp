@@ -112,7 +112,7 @@ std::function<base::Result<SentFile>()> JobFiles::output_opener() const {
                        : unfit_to_write(archive, packed.error().detail);
         }
         struct stat found {};
-        if (::fstat(file->get(), &found) != 0 || !S_ISREG(found.st_mode)) {
+        if (file->get() < 0 || ::fstat(file->get(), &found) != 0 || !S_ISREG(found.st_mode)) {
             return base::Error{
                 "failed",
                 std::string("the command has not written the file $JETWAY_OUT") +

@@ -10,6 +10,7 @@
 #include "cli/verbs.h"
 #include "envelope/address.h"
 #include "faces/console/fields.h"
+#include "faces/console/text.h"
 #include "router/services/policy.h"
 #include "runtime/client/control.h"
 #include "runtime/io/files/file.h"
@@ -70,6 +71,22 @@ void read_pool_policy(client::Client& client, MapOptions& options, const RouterO
     }
 }
 
+// A worker leaves out the headers that its command's environment has no room for.
+base::Result<void> check_map_headers(const std::vector<std::string>& headers) {
+    constexpr std::size_t variables_bytes_max = 60U << 10U;
+    std::size_t bytes = 0;
+    for (const std::string& header : headers) {
+        bytes += std::string_view("JETWAY_HEADER_").size() + header.size();
+        if (header.starts_with("jetway:")) {
+            return base::Error{"usage", "--header: names that begin with `jetway:` are reserved"};
+        }
+        if (!console::is_utf8(header) || bytes > variables_bytes_max) {
+            return base::Error{"usage", "--header: expected UTF-8 text, of at most 60 KiB in all"};
+        }
+    }
+    return {};
+}
+
 int run_map(MapOptions& options, const RouterOptions& router) {
     MapInputs inputs(options);
     base::Result<void> checked;
@@ -79,11 +96,8 @@ int run_map(MapOptions& options, const RouterOptions& router) {
         checked = base::Error{"usage", "name the folder for the outputs with --out"};
     } else if (options.suffix.find('/') != std::string::npos || options.suffix.size() > 64) {
         checked = base::Error{"usage", "--suffix: expected the end of a name, such as .mp4"};
-    } else if (std::ranges::any_of(options.headers, [](const std::string& one) {
-                   return one.starts_with("jetway:");
-               })) {
-        checked = base::Error{"usage", "--header: names that begin with `jetway:` are reserved"};
     }
+    checked = checked ? check_map_headers(options.headers) : checked;
     checked = checked ? inputs.survey() : checked;
     checked = checked && !options.out.empty() ? OutputFile(options.out + "/outputs", {}).write({})
                                               : checked;

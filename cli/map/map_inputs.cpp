@@ -50,7 +50,18 @@ bool MapInputs::needs_run(MapInput& input) const {
         return true;
     }
     if (has_output(input)) {
-        return options_.updates && is_outdated(input, options_);
+        const bool is_due = options_.updates && is_outdated(input, options_);
+        if (options_.has_folder_outputs && !has_stamp(input.output)) {
+            if (std::error_code ignored; std::filesystem::is_empty(input.output, ignored)) {
+                return true;
+            }
+            if (is_due) {
+                input.problem = {"exists", "nothing shows that a map has made the folder " +
+                                               input.output +
+                                               ": remove it yourself if it may be replaced"};
+            }
+        }
+        return is_due;
     }
     if (std::error_code failed; std::filesystem::exists(input.output, failed) || failed) {
         const char* other_kind = options_.has_folder_outputs ? "it is no folder" : "it is no file";
@@ -185,8 +196,9 @@ void MapInputs::report_outdated() const {
         }
     }
     if (count > 0) {
-        complain(console::format_plural(count, "output") +
-                 " may be out of date: the same command with --update makes such outputs again");
+        complain(
+            console::format_plural(count, "output") + " may be out of date" +
+            (options_.updates ? "" : ": the same command with --update makes such outputs again"));
     }
 }
 

@@ -295,7 +295,7 @@ MapReport::Progress MapScheduler::progress() const {
         }
     }
     shown.workers = workers.size();
-    shown.is_line_the_limit = !has_work || loop_.now() < line_limited_at_ + 1s;
+    shown.is_line_the_limit = !has_work || loop_.now() < line_limited_at_ + 3s;
     return shown;
 }
 

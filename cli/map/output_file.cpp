@@ -38,6 +38,10 @@ std::string stamp_of(const MapInput& input, const MapOptions& options) {
            (headers.empty() ? "-" : envelope::sha256_hex(base::as_bytes(headers)).substr(0, 16));
 }
 
+bool has_stamp(const std::string& output) {
+    return ::getxattr(output.c_str(), stamp_attribute, nullptr, 0) > 0;
+}
+
 bool is_outdated(const MapInput& input, const MapOptions& options) {
     std::array<char, 128> stamp{};
     if (::getxattr(input.output.c_str(), stamp_attribute, stamp.data(), stamp.size() - 1) > 0) {
@@ -120,8 +124,9 @@ base::Result<void> OutputFile::commit_folder() {
     done = done ? disk_result(::mkdir(folder.c_str(), 0777)) : done;
     ::setxattr(folder.c_str(), stamp_attribute, options_.stamp.data(), options_.stamp.size(), 0);
     done = done ? unpack_folder(file_->get(), folder) : done;
-    if (std::error_code ignored; done && std::filesystem::is_directory(path_, ignored)) {
-        if (!options_.replaces) {
+    if (std::error_code ignored; done && std::filesystem::is_directory(path_, ignored) &&
+                                 !std::filesystem::is_empty(path_, ignored)) {
+        if (!options_.replaces || !has_stamp(path_)) {
             return done;  // another map has been first
         }
         done = disk_result(::rename(path_.c_str(), new_hidden_path().c_str()));

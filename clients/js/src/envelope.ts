@@ -128,6 +128,7 @@ function readFields(frame: Frame): Arrived {
   };
   let id: Packed | undefined;
   let data = NIL as Uint8Array;
+  let badHeaders: Uint8Array | undefined;
   const reader = new Reader(frame.body);
   const count = reader.map();
   for (let left = count; left > 0; --left) {
@@ -152,12 +153,20 @@ function readFields(frame: Frame): Arrived {
       fields.source = reader.value();
     } else if (key === "destination") {
       fields.destination = reader.value();
+    } else if (key === "headers") {
+      const bytes = reader.skip();
+      try {
+        fields.headers = decode(bytes);
+      } catch {
+        badHeaders = bytes;
+      }
     } else if (typeof key === "string" && Object.hasOwn(fields, key)) {
       fields[key] = reader.value();
     } else {
       reader.skip();
     }
   }
+  data = badHeaders ?? data; // routers don't check their encoding: they fail like bad data, so that the sender gets an answer
   const { source, destination, replyTo, inReplyTo, headers, error } = fields;
   if (typeof source !== "string" || typeof destination !== "string") {
     throw new JetwayError("bad-data", "an envelope has no destination");

@@ -257,7 +257,7 @@ export class MapCall {
     }
     // A new call takes four round trips and an upload to begin, so this one lasts for many.
     const pace = owner.paces.get(this.#worker);
-    this.#lifetime = Math.max(this.#lifetime, Math.min(80 * (pace?.roundTrip ?? 0), 10_000), Math.min(15 * this.#uploadTime, 60_000));
+    this.#lifetime = Math.max(this.#lifetime, Math.min(80 * (pace?.roundTrip ?? 0), 10_000), Math.min(60 * this.#uploadTime, 60_000));
     this.#isSpent ||= this.#movedAt > 0 && (pace !== undefined || this.#resultAt > 0) && now >= this.#began + this.#lifetime;
     const tasks = this.#isSpent ? [] : this.#choose(this.#room(pace), now);
     // A call that is held keeps the next ones from this slot, so that they reach an idle one.

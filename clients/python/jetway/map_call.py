@@ -262,7 +262,7 @@ class Call:
     def _lifetime(self, pace: _Pace | None) -> float:
         """A new call takes three round trips and an upload to begin, so this one lasts for many."""
         round_trip = pace.round_trip if pace else 0.0
-        return max(0.5, min(80 * round_trip, 10.0), min(15 * self._upload_time, 60.0))
+        return max(0.5, min(80 * round_trip, 10.0), min(60 * self._upload_time, 60.0))
 
     def _room(self, pace: _Pace | None) -> int:
         """How many items the next message may have."""

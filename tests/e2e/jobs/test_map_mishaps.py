@@ -34,6 +34,24 @@ class Outputs(GatedMesh):
         self.assertEqual(self.outputs(), {"a/deep/other": b"8\n"})
         self.fails(self.map("--folders", "--header", "q=8", "--update"), 0, "0 done, 0 failed, 1 had")
 
+    def test_a_foreign_folder_is_never_replaced_and_an_empty_one_is_no_output(self):
+        self.write({"a": b"1", "b": b"2"})
+        self.worker('cp "$JETWAY_IN" "$JETWAY_OUT/made"', "--files")
+        for name in "ab":
+            (self.out / name).mkdir(parents=True)
+        (self.out / "a/notes").write_text("mine")
+        os.utime(self.out / "a", (1, 1))
+        self.fails(self.map("--folders", "--update"), 1, "remove it yourself")
+        self.assertEqual(self.outputs(), {"a/notes": b"mine", "b/made": b"2"})
+
+    def test_a_bad_header_is_refused_and_holds_no_slot(self):
+        self.write({"a": b"1"})
+        self.worker("cat")
+        for value in ("\udcff", "x" * 66_000):
+            self.fails(self.map("--header", f"q={value}"), 2, "expected UTF-8 text, of at most 60 KiB")
+        self.assertEqual(self.succeeds(self.at("hub", "request", "work", "x", "--header", "q=\udcff")).strip(), "x")
+        self.succeeds(self.map())
+
     def test_it_names_empty_outputs_and_dropped_files(self):
         self.write({"a": b""})
         self.worker(f'{COPY}; touch "$JETWAY_OUT-0.ts"', "--files")

@@ -292,6 +292,9 @@ public:
 
 private:
     void complete(Envelope& opened) const {
+        if (has_bad_header_) {
+            throw JetwayError("bad-data", "a header isn't UTF-8");
+        }
         opened.cancellation.attempt_ = attempt;
         opened.cancellation.call_suffix_ = call_suffix_;
         Unpacker reader(body_.data() + begin_, end_ - begin_);
@@ -332,8 +335,8 @@ private:
         } else if (key == "headers") {
             envelope.headers.clear();
             for (std::uint64_t left = reader.map(); left > 0; --left) {
-                std::string& value = envelope.headers[std::string(reader.text())];
-                value = reader.text();
+                std::string& value = envelope.headers[std::string(header_text(reader))];
+                value = header_text(reader);
             }
         } else if (key == "timeoutMs") {
             const Value time = reader.value();
@@ -352,6 +355,13 @@ private:
         } else {
             reader.skip();
         }
+    }
+
+    // Routers don't check the encoding. It fails later, like bad data, so that the sender gets an answer.
+    std::string_view header_text(Unpacker& reader) {
+        const std::string_view text = reader.view();
+        has_bad_header_ = has_bad_header_ || !is_utf8(reader.at() - text.size(), reader.at());
+        return text;
     }
 
     void read_attempt(Unpacker& reader) {
@@ -415,6 +425,7 @@ private:
     std::size_t begin_ = 0;  // of the data
     std::size_t end_ = 0;
     bool ends_with_data_ = false;
+    bool has_bad_header_ = false;
 };
 
 }  // namespace jetway::detail
