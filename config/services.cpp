@@ -67,7 +67,7 @@ struct PolicyOption {
     bool needs_pool = false;
 };
 
-constexpr std::array<PolicyOption, 12> policy_options{{
+constexpr std::array<PolicyOption, 13> policy_options{{
     {"split", YamlNode::Kind::map, "a map such as `{v1: 80, v2: 20}`"},
     {"rules", YamlNode::Kind::sequence, "a list such as `[\"x-beta=yes:version=v2\"]`"},
     {"breaker", YamlNode::Kind::map, "a map such as `{errors: 5}`"},
@@ -79,6 +79,7 @@ constexpr std::array<PolicyOption, 12> policy_options{{
     {"reruns", YamlNode::Kind::scalar, "a number such as `2`", true},
     {"run_timeout", YamlNode::Kind::scalar, "a duration such as `10m`", true},
     {"job_memory", YamlNode::Kind::scalar, "a size such as `4GiB`", true},
+    {"spread", YamlNode::Kind::scalar, "`remote` or `all`", true},
     {"domain", YamlNode::Kind::scalar, "a domain such as `web.example`"},
 }};
 
@@ -207,6 +208,16 @@ void read_slots(const Section& section, router::ConfiguredService& service) {
                                "`slots` need an `address` such as `http://127.0.0.1:8080`");
     } else if (slots) {
         service.capabilities.push_back(services::slots_capability(*slots));
+    }
+    for (const auto& [key, option] :
+         {std::pair("rewrite_host", services::rewrite_host_option),
+          std::pair("finish_requests", services::finish_requests_option)}) {
+        if (section.read_bool(key).value_or(false)) {
+            service.capabilities.emplace_back(option);
+            if (!slots) {
+                section.problems().add(section.find(key)->place, in_quotes(key) + " needs `slots`");
+            }
+        }
     }
 }
 

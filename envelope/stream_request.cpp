@@ -8,8 +8,8 @@ namespace jetway::envelope {
 
 void append_stream_request(base::Bytes& to, const StreamRequest& request) {
     Packer(to)
-        .map(3U + (request.peer.empty() ? 0U : 1U) + (request.port == 0 ? 0U : 1U) +
-             (request.traceparent.empty() ? 0U : 1U))
+        .map(3U + (request.is_query ? 1U : 0U) + (request.peer.empty() ? 0U : 1U) +
+             (request.port == 0 ? 0U : 1U) + (request.traceparent.empty() ? 0U : 1U))
         .text("service")
         .text(request.service)
         .text("address")
@@ -21,6 +21,9 @@ void append_stream_request(base::Bytes& to, const StreamRequest& request) {
     }
     if (request.port != 0) {
         Packer(to).text("port").number(request.port);
+    }
+    if (request.is_query) {
+        Packer(to).text("query").boolean(true);
     }
     if (!request.traceparent.empty()) {  // last, where relays look for it
         Packer(to).text("traceparent").text(request.traceparent);
@@ -39,6 +42,10 @@ base::Result<StreamRequest> read_stream_request(base::ByteView body) {
             std::uint64_t port = 0;
             whole = cursor.read_unsigned(port) && port <= UINT16_MAX;
             request.port = static_cast<std::uint16_t>(port);
+            continue;
+        }
+        if (whole && key == "query") {
+            whole = cursor.read_boolean(request.is_query);
             continue;
         }
         std::string* const field = key == "service"       ? &request.service

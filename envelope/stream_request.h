@@ -23,6 +23,7 @@ struct StreamRequest {
     std::string peer{};     // its IP address and port, for the PROXY protocol; may be empty
     std::uint16_t port = 0;  // a further port of the instance; 0: that of `address`
     std::string traceparent{};  // if the stream is sampled
+    bool is_query = false;      // one HTTP request that needs no slot
 };
 
 void append_stream_request(base::Bytes& to, const StreamRequest& request);

@@ -48,6 +48,8 @@ struct AgentOptions {
     std::string label;
     std::string stop_signal = "TERM";
     bool is_strict = false;
+    bool rewrites_host = false;
+    bool finishes_requests = false;
     AgentStop::Options stop;
     daemon::RunOptions router;
 };
@@ -86,6 +88,12 @@ std::string agent_deployment(const AgentOptions& options, const enrollment::Toke
         services.push_back({{"name", name}, {"address", addresses}});
         if (options.stop.slots > 0) {
             services.back()["slots"] = options.stop.slots;
+        }
+        if (options.rewrites_host) {
+            services.back()["rewrite_host"] = true;
+        }
+        if (options.finishes_requests) {
+            services.back()["finish_requests"] = true;
         }
         for (const std::string& pair : options.own_checks) {
             if (pair.starts_with(name + "=")) {
@@ -332,6 +340,12 @@ void add_agent(CLI::App& verb, Context& context) {
         ->type_name("N")
         ->check(CLI::Range(1, 65'535))
         ->needs("--register");
+    verb.add_flag("--rewrite-host", options->rewrites_host,
+                  "send the server its own address as Host, as Ollama needs")
+        ->needs("--slots");
+    verb.add_flag("--finish-requests", options->finishes_requests,
+                  "keep a request and its slot after its client has hung up")
+        ->needs("--slots");
     verb.add_option("--check", options->check,
                     "the health check of those servers, such as `http=/health interval=2s`")
         ->type_name("CHECK");

@@ -179,8 +179,17 @@ private:
 };
 
 ProxySession::ProxySession() = default;
-ProxySession::ProxySession(std::string service) : service_(std::move(service)) {}
+ProxySession::ProxySession(std::string service, std::string host)
+    : service_(std::move(service)), host_(std::move(host)) {}
 ProxySession::~ProxySession() = default;
+
+std::string_view ProxySession::method() const {
+    return request_ ? std::string_view(request_->head.method) : std::string_view();
+}
+
+bool ProxySession::has_whole_request() const {
+    return request_ && request_->is_complete;
+}
 
 bool ProxySession::is_tunnel() const {
     return is_connect_ || (has_switched_ && request_->is_complete);
@@ -245,8 +254,10 @@ base::Result<void> ProxySession::on_request_head() {
                                "expected an ordinary request with one host and one length"};
         }
         target_ = ProxyTarget{.host = service_, .port = 0};
-        to_service_ = request_->forwarded_head(
-            head.target, head.count("host") > 0 ? *head.only("host") : service_);
+        to_service_ =
+            request_->forwarded_head(head.target, !host_.empty()           ? host_
+                                                  : head.count("host") > 0 ? *head.only("host")
+                                                                           : service_);
         return {};
     }
     if (head.method == "CONNECT") {

@@ -29,7 +29,8 @@ public:
 
     ProxySession();
     // For a client that has connected to this service itself, and so sends its request in origin form.
-    explicit ProxySession(std::string service);
+    // A `host` that isn't empty replaces that of the request.
+    explicit ProxySession(std::string service, std::string host = {});
     ~ProxySession();
 
     // Both take bytes that are cut anywhere. After an error, only call refusal().
@@ -42,6 +43,8 @@ public:
     std::string take_for_client() { return std::exchange(to_client_, {}); }
     std::string take_for_service() { return std::exchange(to_service_, {}); }
 
+    std::string_view method() const;
+    bool has_whole_request() const;
     // From now on, the client's bytes pass unchanged.
     bool is_tunnel() const;
     // From now on, the service's bytes pass unchanged, and it is too late for refusal().
@@ -59,6 +62,7 @@ private:
     base::Result<void> set_target(ProxyTarget target);
 
     std::string service_;
+    std::string host_;
     std::optional<SocksHandshake> socks_;
     std::unique_ptr<Message> request_;
     std::unique_ptr<Message> response_;

@@ -135,6 +135,7 @@ Json pools_json(const RouterState& router, std::string_view service) {
                  {"hung", worker.hung},
                  {"failuresInRow", record.failures_in_row},
                  {"failedTrial", record.has_failed_trial},
+                 {"refusing", record.is_failing && record.only_refuses},
                  {"failingMs", age_ms(record.first_failure_at)},
                  {"lastSuccessMs", age_ms(record.success_at)}});
         }

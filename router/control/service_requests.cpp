@@ -52,6 +52,16 @@ base::Result<std::vector<std::string>> capabilities_of(const ControlRequest& req
         }
         all.push_back(services::slots_capability(slots));
     }
+    for (const auto& [key, option] :
+         {std::pair("rewrite-host", services::rewrite_host_option),
+          std::pair("finish-requests", services::finish_requests_option)}) {
+        if (request.flag(key)) {
+            all.emplace_back(option);
+            if (!request.numbers.contains("slots")) {
+                return Error{"bad-envelope", std::string("`") + key + "` needs `slots`"};
+            }
+        }
+    }
     return all;
 }
 

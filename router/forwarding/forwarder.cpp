@@ -8,6 +8,7 @@
 #include "router/calls/envelope_spans.h"
 #include "router/forwarding/handler_name.h"
 #include "router/forwarding/listeners.h"
+#include "router/table/queries.h"
 
 namespace jetway::router {
 
@@ -264,7 +265,12 @@ void Forwarder::bind(Transit& transit, base::Instant now) {
             return;
         }
     }
-    if (!calls_.take_for_pool(transit, to, decision, now)) {
+    if (to.service != nullptr && to.service->http && transit.job_role == JobRole::none &&
+        is_query(transit.view) && machine_for_query(table(), transit.view.destination) != nullptr) {
+        Decision by_http;
+        by_http.outcome = Decision::Outcome::asked;
+        carry_out(transit, to, by_http, now);
+    } else if (!calls_.take_for_pool(transit, to, decision, now)) {
         carry_out(transit, to, decision, now);
     }
 }

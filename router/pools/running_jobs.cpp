@@ -5,6 +5,7 @@
 #include "router/calls/in_flight.h"
 #include "router/jobs/job_peers.h"
 #include "router/pools/pool_workers.h"
+#include "router/table/queueing.h"
 
 namespace jetway::router {
 
@@ -33,6 +34,14 @@ bool may_lack_policy(const RouteTable& table, std::string_view name, std::string
                                : !name.starts_with(envelope::client_prefix)) &&
            (to.machine.empty() ? table.service(to.service) == nullptr
                                : table.machine(to.machine) == nullptr);
+}
+
+bool is_at_server(const RouteTable& table, const PoolJob& job) {
+    const ServiceEntry* service = table.service(job.service);
+    // A server's worker has no offer after it has detached.
+    return service != nullptr && std::ranges::any_of(service->offers, [&](const Offer& offer) {
+               return table.machine_at(offer.machine).self && is_pooled(offer);
+           });
 }
 
 void set_worker(PoolJob& job, const Connection& worker) {
@@ -110,6 +119,8 @@ bool RunningJobs::on_answer(Transit& answer, base::Instant now) {
         const std::string code = envelope::read_error(view.error).code;
         if (InFlight::is_failure(view.error) || (!code.empty() && now >= job->overdue_at)) {
             records_.on_failure({job->worker, job->service}, false, now);
+        } else if (!code.empty() && is_at_server(table_, *job)) {
+            records_.on_server_error({job->worker, job->service}, code, now);
         } else if (code != "cancelled") {
             records_.on_success({job->worker, job->service}, now);
         }

@@ -11,6 +11,7 @@ constexpr std::uint64_t failures_in_row_min = 5;
 constexpr double chance_max = 1e-5;
 constexpr base::Duration first_trial_delay = std::chrono::seconds(1);
 constexpr std::uint32_t trial_doublings_max = 9;
+constexpr base::Duration refused_trial_delay_max = std::chrono::minutes(1);
 constexpr base::Duration successor_timeout = std::chrono::minutes(10);
 constexpr std::size_t crashed_max = 1'024;
 
@@ -33,9 +34,9 @@ void WorkerRecords::on_attached(const Worker& worker, base::Instant now) {
     const auto crashed = crashed_.extract(worker.second);
     if (crashed && now - crashed.mapped().second < successor_timeout) {
         records_[worker] = crashed.mapped().first;
-        if (of(worker).is_failing) {
-            changes_[worker] = true;
-        }
+    }
+    if (of(worker).is_failing) {
+        changes_[worker] = true;
     }
 }
 
@@ -64,8 +65,33 @@ void WorkerRecords::on_failure(const Worker& worker, bool hangs, base::Instant n
     ++record.failures_in_row;
     record.first_failure_at = std::min(record.first_failure_at, now);
     record.has_failed_trial = record.trials > 0;
+    record.only_refuses = false;
     if (!record.is_failing && (hangs || is_beyond_chance(record))) {
         changes_[worker] = record.is_failing = true;
+    }
+}
+
+void WorkerRecords::on_server_error(const Worker& worker, std::string_view code,
+                                    base::Instant now) {
+    Record& record = records_[worker];
+    if (code.starts_with("http-5")) {
+        on_failure(worker, false, now);
+    } else if (code.starts_with("http-3")) {
+        on_success(worker, now);
+    } else if (code == "http-401" || code == "http-403" || code == "http-404" ||
+               code == "http-429") {
+        record.only_refuses = record.only_refuses || record.failures_in_row == 0;
+        ++record.failed;
+        ++record.failures_in_row;
+        record.first_failure_at = std::min(record.first_failure_at, now);
+        record.trial_at = std::min(record.trial_at, now + refused_trial_delay_max);
+        if (!record.is_failing && is_beyond_chance(record) &&
+            (record.finished == 0 || record.failures_in_row >= 2 * failures_in_row_min)) {
+            changes_[worker] = record.is_failing = true;
+        }
+    } else if (record.trials > 0) {  // that trial has shown nothing
+        --record.trials;
+        record.trial_at = std::min(record.trial_at, now + first_trial_delay);
     }
 }
 

@@ -25,6 +25,7 @@ public:
         std::uint32_t trials = 0;
         bool is_failing = false;
         bool has_failed_trial = false;
+        bool only_refuses = false;                     // that row has only statuses of 4xx
         base::Instant first_failure_at = base::never;  // in that row
         base::Instant success_at = base::never;
         base::Instant trial_at{};  // of the next one
@@ -35,6 +36,9 @@ public:
     void on_start(const Worker& worker, bool is_trial, base::Instant now);
     void on_success(const Worker& worker, base::Instant now);
     void on_failure(const Worker& worker, bool hangs, base::Instant now);
+    // For the worker of a server, and a code other than `failed` and `timeout`. A status such as 404 can
+    // mean a missing model or a bad request. So it can make the server failing, but fails no trial.
+    void on_server_error(const Worker& worker, std::string_view code, base::Instant now);
     // `running` still has the client's jobs.
     void on_ended(terminal::TerminalId client, const PoolJobs& running, base::Instant now);
 

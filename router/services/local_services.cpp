@@ -148,6 +148,10 @@ void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
             if (auto& all = to.back().service.capabilities;
                 slots_of(one.service) > 0 && all.size() < envelope::max_capabilities) {
                 all.emplace_back(slots_marker);
+                if (one.where.scheme == envelope::InstanceAddress::Scheme::http &&
+                    all.size() < envelope::max_capabilities) {
+                    all.emplace_back(queries_marker);
+                }
             }
         }
     }

@@ -14,6 +14,10 @@ inline constexpr std::string_view slots_prefix = "jetway:slots=";
 // The route table has only the hashes of capabilities, so a catalog adds this one. The worker that a
 // router attaches for its server has it, too.
 inline constexpr std::string_view slots_marker = "jetway:pooled";
+// A catalog adds this one for an http:// server: its router takes queries (router/table/queries.h).
+inline constexpr std::string_view queries_marker = "jetway:queries";
+inline constexpr std::string_view rewrite_host_option = "jetway:rewrite-host";
+inline constexpr std::string_view finish_requests_option = "jetway:finish-requests";
 
 inline std::string slots_capability(std::uint64_t slots) {
     return std::string(slots_prefix) + std::to_string(slots);

@@ -23,6 +23,7 @@ struct StreamCaller {
     std::string named{};        // see StreamTarget
     // The local terminal whose `allow.send` applies for as long as the stream lasts.
     std::optional<std::string> terminal{};
+    bool is_query = false;  // see router/table/queries.h
 
     friend bool operator==(const StreamCaller&, const StreamCaller&) = default;
 };

@@ -5,6 +5,7 @@
 
 #include "base/address.h"
 #include "router/services/slots.h"
+#include "router/table/queries.h"
 #include "router/topics/topics.h"
 
 namespace jetway::router {
@@ -31,9 +32,16 @@ StreamEnds::Opened StreamEnds::connect(std::string_view destination, const Strea
     if (const std::optional<envelope::Ticket> ticket = envelope::read_ticket(destination)) {
         return join_caller(*ticket, caller.owner, program);
     }
-    const base::Result<StreamTarget> target = choice_.target_of(destination);
+    base::Result<StreamTarget> target = choice_.target_of(destination);
     if (!target) {
         return log_.note_refused(std::string(destination), caller.owner, target.error());
+    }
+    if (const MachineEntry* machine =
+            caller.is_query ? machine_for_query(of_.forwarder.table(), target->to) : nullptr) {
+        target->wanted.capability = services::capability_number(services::queries_marker);
+        target->first =
+            envelope::make_address(envelope::split_address(target->to).service, machine->name);
+        target->is_direct = true;
     }
     Opened end = connect(*target, caller, program);
     if (end && caller.terminal) {
@@ -97,7 +105,8 @@ base::Result<void> StreamEnds::choose(StreamEnd& end, StreamEnd::Attempts attemp
     const StreamTarget& target = attempts.target;
     const StreamCaller& caller = attempts.caller;
     StreamUse use{.is_authorized = caller.is_authorized};
-    envelope::StreamRequest request{.from = caller.owner, .peer = caller.peer};
+    envelope::StreamRequest request{
+        .from = caller.owner, .peer = caller.peer, .is_query = caller.is_query};
     std::optional<base::Duration> response_timeout;
     if (const ServiceEntry* proxied = choice_.proxied_service(target, of_.now)) {
         use.purpose = Purpose::proxy;
@@ -389,7 +398,9 @@ base::Result<void> StreamEnds::admit_to_instance(StreamEnd& end,
             std::string(not_reached_code),
             "`" + use.service + "` at " + of_.options.machine + " is not the primary"};
     }
-    if (request.port == 0 && services::slots_of(instance->service) > 0 &&
+    incoming.is_query =
+        request.is_query && instance->where.scheme == envelope::InstanceAddress::Scheme::http;
+    if (request.port == 0 && !incoming.is_query && services::slots_of(instance->service) > 0 &&
         of_.calls.pools().policy_of(use.service) != nullptr) {
         log_.note_refused();
         return base::Error{

@@ -78,6 +78,7 @@ public:
         envelope::InstanceAddress address{};
         bool is_checked_port = false;  // the dial tells whether the instance is healthy
         StreamCaller caller{};
+        bool is_query = false;
     };
     struct Effects {
         std::vector<Incoming> incoming;

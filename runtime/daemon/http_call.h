@@ -40,6 +40,7 @@ public:
     HttpCall(io::Loop& loop, Request request, std::unique_ptr<io::Stream> stream,
              base::Duration timeout, Done on_done);
 
+    bool has_connected() const { return stream_ != nullptr; }
     // The head of the answer. `on_body` and `on_done` may read it.
     bool has_head() const { return answer_.has_head(); }
     const http::HttpHead& head() const { return answer_.head(); }

@@ -53,6 +53,13 @@ io::Endpoint endpoint_of(const envelope::InstanceAddress& address) {
                                     : io::Endpoint::tcp(address.host, address.port);
 }
 
+std::string http_host(const envelope::InstanceAddress& address) {
+    const bool is_ipv6 = address.host.find(':') != std::string::npos;
+    return address.is_unix_socket() ? "localhost"
+                                    : (is_ipv6 ? "[" + address.host + "]" : address.host) + ":" +
+                                          std::to_string(address.port);
+}
+
 ProbeOutcome outcome_of(const base::Error& why) {
     if (why.code == services::server_is_busy) {
         return ProbeOutcome::excused;
@@ -120,6 +127,18 @@ private:
     io::Timer limit_;
 };
 
+// A busy server may accept no connection, so requests for /health would fill its listen queue.
+bool InstanceProbes::is_at_work(const Probe& probe) const {
+    const router::Router& router = carriers_.router();
+    const services::Registration* server =
+        router.services().registrations().find(probe.service, probe.address.text());
+    bool has_job = false;
+    router.calls().pools().running().jobs().for_each([&](const router::PoolJob& job) {
+        has_job = has_job || (job.worker != 0 && job.service == probe.service);
+    });
+    return has_job && server != nullptr && server->reason.empty();
+}
+
 void InstanceProbes::begin(const Probe& probe) {
     if (probe.address.speaks_ninep() && probe.check.kind == services::Check::Kind::tcp) {
         for_mounts_.push_back(probe);
@@ -174,18 +193,22 @@ std::shared_ptr<const void> InstanceProbes::run(const Probe& probe, const Done& 
     if (check.kind == Kind::postgres || check.kind == Kind::redis) {
         return std::make_shared<RoleCall>(loop, endpoint_of(address), check, preface, done);
     }
-    if (!check.what.empty()) {  // a path
-        const std::string name = address.is_unix_socket() ? "localhost" : address.host;
-        const bool is_ipv6 = name.find(':') != std::string::npos;
-        const std::string port = address.is_unix_socket() ? "" : ":" + std::to_string(address.port);
-        return std::make_shared<HttpCall>(
+    if (!check.what.empty() && (check.asks_http() || !is_at_work(probe))) {  // a path
+        auto call = std::make_shared<std::optional<HttpCall>>();
+        call->emplace(
             loop,
-            HttpCall::Request{
-                .server = endpoint_of(address),
-                .tls = check.kind == Kind::https,
-                .message = {.host = (is_ipv6 ? "[" + name + "]" : name) + port, .path = check.what},
-                .preface = preface},
-            check.timeout, [done, check](const base::Result<unsigned>& status) {
+            HttpCall::Request{.server = endpoint_of(address),
+                              .tls = check.kind == Kind::https,
+                              .message = {.host = http_host(address), .path = check.what},
+                              .preface = preface},
+            check.timeout, [done, check, own = call.get()](const base::Result<unsigned>& status) {
+                if (!status && !check.asks_http() && own->has_value() && (*own)->has_connected()) {
+                    // A gRPC server answers in HTTP/2. Silence changes nothing.
+                    return done(status.error().code == "http"
+                                    ? ProbeResult(ProbeOutcome::answered)
+                                    : ProbeResult(base::Error{services::server_is_busy,
+                                                              status.error().detail}));
+                }
                 if (!status) {
                     return done(status.error());
                 }
@@ -194,6 +217,7 @@ std::shared_ptr<const void> InstanceProbes::run(const Probe& probe, const Done& 
                     check.asks_http() ? *status >= 200 && *status < 400 : *status != 503,
                     {"http", "HTTP status " + std::to_string(*status) + " for " + check.what}));
             });
+        return call;
     }
     if (address.speaks_ninep()) {
         mounts_.probe(probe.service, address, [done](bool healthy, const base::Error& why) {

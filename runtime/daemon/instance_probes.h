@@ -14,6 +14,9 @@ namespace jetway::daemon {
 // Where to connect to a server with this address.
 io::Endpoint endpoint_of(const envelope::InstanceAddress& address);
 
+// The field `Host` with which a client on its machine would ask it.
+std::string http_host(const envelope::InstanceAddress& address);
+
 // How a probe counts if connecting to the server has failed with this error.
 services::ProbeOutcome outcome_of(const base::Error& why);
 
@@ -35,6 +38,7 @@ private:
     using Done = std::function<void(const base::Result<services::ProbeOutcome>&)>;
     class Command;
 
+    bool is_at_work(const Probe& probe) const;
     void begin(const Probe& probe);
     void run_and_tell(const Probe& probe);
     void confirm_standby(Probe probe);

@@ -266,7 +266,15 @@ void ByteStreams::carry_out(const router::StreamEnds::Effects& effects) {
         const router::StreamUse& use = incoming.end->use();
         switch (use.purpose) {
             case Purpose::instance:
-                dial(incoming, endpoint_of(incoming.address));
+                if (!incoming.is_query) {
+                    dial(incoming, endpoint_of(incoming.address));
+                    break;
+                }
+                workers_.when_ready({use.service, use.address},
+                                    [this, incoming](const auto& ready) {
+                                        ready ? dial(incoming, endpoint_of(incoming.address))
+                                              : ends().on_dial_failed(*incoming.end, ready.error());
+                                    });
                 break;
             case Purpose::proxy:
                 proxy_.when_ready(use.service, [this, incoming](const auto& frontend) {
@@ -328,6 +336,9 @@ void ByteStreams::on_dialled(const Incoming& incoming, Dialled socket) {
     }
     if (!header.empty()) {
         (*socket)->write({{.own = std::move(header), .shared = {}}});  // a new socket takes it all
+    }
+    if (incoming.is_query) {
+        *socket = workers_.for_query({use.service, use.address}, std::move(*socket));
     }
     accept(incoming, std::move(*socket));
 }

@@ -7,6 +7,7 @@
 #include "envelope/address.h"
 #include "envelope/call_id.h"
 #include "protocols/http/headers.h"
+#include "router/table/queries.h"
 #include "runtime/io/sockets/stream_pair.h"
 
 namespace jetway::daemon {
@@ -111,7 +112,12 @@ void HttpServices::begin(std::uint64_t number, Call& call) {
     auto ends = io::stream_pair(carriers_.loop());
     const base::Result<router::StreamUse> stream = streams_.join(
         std::move(ends.first), call.service,
-        {.owner = call.owner, .is_authorized = true, .traceparent = call.traceparent});
+        {.owner = call.owner,
+         .is_authorized = true,
+         .traceparent = call.traceparent,
+         .is_query =
+             router::is_query(call.request.method + " " + call.request.path) &&
+             router::machine_for_query(carriers_.router().table(), call.service) != nullptr});
     if (!stream) {
         return answer(number, stream.error());
     }
@@ -174,9 +180,10 @@ void HttpServices::answer(std::uint64_t number, const base::Result<base::Bytes>&
         const std::string source =
             envelope::make_address(envelope::split_address(call.service).service, machine);
         // The answer can be too large, and a new access rule can end a request that is running.
-        const bool has_begun = call.is_duplicate || (!answer && call.http != nullptr &&
-                                                     (answer.error().code == "too-large" ||
-                                                      answer.error().code == "forbidden"));
+        const bool has_begun =
+            call.is_duplicate ||
+            (!answer && call.http != nullptr &&
+             (answer.error().code == "too-large" || answer.error().code == "forbidden"));
         const envelope::ErrorFields error{.code = answer ? std::string() : answer.error().code,
                                           .message = answer ? std::string() : answer.error().detail,
                                           .at = machine,

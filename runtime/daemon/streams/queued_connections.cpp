@@ -3,6 +3,7 @@
 #include "envelope/address.h"
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
+#include "router/table/queries.h"
 #include "runtime/daemon/streams/proxied_stream.h"
 
 namespace jetway::daemon {
@@ -41,6 +42,21 @@ struct QueuedConnections::Waiting final : io::StreamHandler {
                               : queueing != Queueing::undecided || !program.first_bytes.empty();
     }
 
+    bool is_query() const {
+        return is_http() && router::is_query(base::as_text(program.first_bytes));
+    }
+
+    Program release(bool as_one_request) {
+        if (as_one_request) {
+            const std::string request = session->take_for_service();
+            program.first_bytes.assign(request.begin(), request.end());
+            program.socket =
+                std::make_unique<ProxiedStream>(loop, std::move(program.socket), std::move(session),
+                                                [](const base::Error&, bool) {});
+        }
+        return std::exchange(program, {});
+    }
+
     void fail(const base::Error& why) {
         failure = failure.value_or(why);
         timer.set(loop.now());
@@ -48,6 +64,7 @@ struct QueuedConnections::Waiting final : io::StreamHandler {
 
     void on_read(base::ByteView bytes, const std::shared_ptr<base::Bytes>& /*owner*/) override {
         base::append(program.first_bytes, bytes);
+        asked_at = loop.now();
         if (parsed) {
             parsed = session->from_client(base::as_text(bytes));
         }
@@ -72,6 +89,7 @@ struct QueuedConnections::Waiting final : io::StreamHandler {
     base::Result<void> parsed;
     Queueing queueing = Queueing::undecided;
     base::Instant since = loop.now();
+    base::Instant asked_at = since;  // of its last bytes
     std::string ticket;
     base::Bytes request_id;  // empty unless its call waits
     std::uint64_t attempts = 0;
@@ -147,17 +165,9 @@ QueuedConnections::Program QueuedConnections::take(const std::string& ticket,
     }
     one->queueing = queueing_of(service, pool_of(one->pool()));
     const bool is_http = one->parsed && (one->must_be_http() || one->is_http());
-    Program program = std::exchange(one->program, {});
     one->request_id.clear();
     one->timer.set(carriers_.loop().now());
-    if (is_http) {
-        const std::string request = one->session->take_for_service();
-        program.first_bytes.assign(request.begin(), request.end());
-        program.socket = std::make_unique<ProxiedStream>(
-            carriers_.loop(), std::move(program.socket), std::move(one->session),
-            [](const base::Error&, bool) {});
-    }
-    return program;
+    return one->release(is_http);
 }
 
 void QueuedConnections::on_answer(const envelope::EnvelopeView& answer) {
@@ -207,6 +217,24 @@ void QueuedConnections::ask(std::uint64_t number, Waiting& one) {
     }
 }
 
+// While no server is up, a query waits outside the pool at first. So a monitor causes no demand, but a
+// program that waits for the list of models still makes a scaler start a server.
+bool QueuedConnections::holds_query(Waiting& one) {
+    constexpr base::Duration uncounted_time = std::chrono::seconds(30);
+    constexpr base::Duration wait_min = std::chrono::seconds(6);
+    const router::ServiceEntry* service = service_of(one.pool());
+    const services::Policy* pool = pool_of(one.pool());
+    if (pool == nullptr || !one.is_query() ||
+        (service != nullptr && std::ranges::any_of(service->offers, &router::Offer::up))) {
+        return false;
+    }
+    const base::Duration waited = carriers_.loop().now() - one.asked_at;
+    if (waited >= std::max(pool->wait, wait_min)) {
+        one.fail({"no-instance", "no server of the pool is up"});
+    }
+    return waited < uncounted_time;
+}
+
 void QueuedConnections::review(std::uint64_t number) {
     constexpr base::Duration idle_timeout = std::chrono::minutes(10);
     const base::Instant now = carriers_.loop().now();
@@ -229,9 +257,13 @@ void QueuedConnections::review(std::uint64_t number) {
         if (one.failure) {
             is_http ? refuse_client(*one.session, *socket, *one.failure)
                     : socket->reset(*one.failure);
+        } else if (one.is_query() &&
+                   machine_for_query(carriers_.router().table(), one.pool()) != nullptr) {
+            one.program.caller.is_query = true;
         } else if (!has_ordinary_servers(service, pool)) {
             one.timer.set(now + std::chrono::milliseconds(500));
-            return one.needs_slot() && (one.request_id.empty() || !client_->is_open())
+            return one.needs_slot() && !holds_query(one) &&
+                           (one.request_id.empty() || !client_->is_open())
                        ? ask(number, one)
                        : void();
         } else if (service != nullptr && !service->has_sound && pool != nullptr &&
@@ -248,7 +280,7 @@ void QueuedConnections::review(std::uint64_t number) {
         client_->cancel(one.pool(), one.request_id);
     }
     if (socket != nullptr && !one.failure) {
-        on_unqueued_(std::move(one.program));
+        on_unqueued_(one.release(one.program.caller.is_query));
     }
 }
 

@@ -22,7 +22,7 @@ public:
         bool is_forwarded = false;
     };
 
-    // `on_unqueued` gets a program whose service has turned out to have only servers without slots.
+    // `on_unqueued` gets a program that needs no slot: it has a query, or its servers have no slots.
     QueuedConnections(Carriers& carriers, std::function<void(Program)> on_unqueued);
     ~QueuedConnections();
     QueuedConnections(const QueuedConnections&) = delete;
@@ -41,6 +41,7 @@ private:
     const services::Policy* pool_of(std::string_view destination) const;
     void on_answer(const envelope::EnvelopeView& answer);
     void ask(std::uint64_t number, Waiting& one);
+    bool holds_query(Waiting& one);
     void review(std::uint64_t number);
     Waiting* find(const std::string& ticket) const;
 

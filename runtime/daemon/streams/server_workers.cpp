@@ -8,6 +8,7 @@
 #include "runtime/daemon/instance_probes.h"
 #include "runtime/daemon/streams/http_services.h"
 #include "runtime/daemon/streams/proxy_header.h"
+#include "runtime/daemon/streams/server_connection.h"
 
 namespace jetway::daemon {
 
@@ -26,6 +27,11 @@ public:
         if (server != nullptr &&
             server->health(carriers_.router().services().drains()) == envelope::Health::up) {
             wanted = server->service;
+            host_ = std::erase(wanted->capabilities, services::rewrite_host_option) > 0
+                        ? http_host(address_)
+                        : "";
+            finishes_ = std::erase(wanted->capabilities, services::finish_requests_option) > 0;
+            check_ = server->check;
             wanted->concurrency = services::slots_of(*wanted);
             std::ranges::replace(wanted->capabilities,
                                  services::slots_capability(wanted->concurrency),
@@ -34,7 +40,27 @@ public:
         if (std::exchange(attached_, wanted) != wanted && client_.is_open()) {
             wanted ? client_.attach(*wanted) : client_.detach(key_.first);
         }
-        return !jobs_.empty() || (server != nullptr && client_.is_open());
+        return !jobs_.empty() || probe_ || (server != nullptr && client_.is_open());
+    }
+
+    const std::string& host() const { return host_; }
+
+    // A server can restart between two of its checks, and listen while it loads.
+    void when_ready(OnReady then) {
+        using Kind = services::Check::Kind;
+        if (!is_http() || (check_.kind != Kind::tcp && check_.kind != Kind::http) ||
+            check_.port != 0 || check_.asks_role() || carriers_.loop().now() < trusted_until_) {
+            return then({});
+        }
+        awaiting_probe_.push_back(std::move(then));
+        if (!probe_) {
+            probe_ = std::make_unique<HttpCall>(
+                carriers_.loop(),
+                HttpCall::Request{.server = endpoint_of(address_),
+                                  .message = {.host = http_host(address_), .path = health_path()},
+                                  .preface = preface()},
+                std::chrono::milliseconds(500), std::bind_front(&Worker::on_probed, this));
+        }
     }
 
 private:
@@ -46,11 +72,12 @@ private:
         http::ClientRequest request{};  // without a ticket
         std::unique_ptr<io::Dialler> dialler{};
         std::unique_ptr<HttpCall> call{};
+        std::shared_ptr<ServerConnection> connection{};
         StreamSocket* socket = nullptr;
         base::Result<base::Bytes> outcome = base::Bytes{0xc0};
         base::Bytes headers{};
         base::Instant ends_at = base::never;
-        bool has_response = false;
+        base::Instant overdue_at = base::never;
         bool is_cancelled = false;
         bool is_duplicate = false;
     };
@@ -59,6 +86,52 @@ private:
     static constexpr base::Duration hang_up_time = std::chrono::seconds(1);
 
     bool is_http() const { return address_.scheme == envelope::InstanceAddress::Scheme::http; }
+
+    std::string health_path() const { return check_.asks_http() ? check_.what : "/health"; }
+
+    base::Bytes preface() const {
+        const services::ConfiguredService* listed =
+            carriers_.router().services().configured(key_.first);
+        return listed != nullptr && listed->sends_proxy_header ? local_proxy_header()
+                                                               : base::Bytes();
+    }
+
+    base::Duration run_timeout() const {
+        const services::Policy* pool = carriers_.router().calls().pools().policy_of(key_.first);
+        return pool != nullptr && pool->run_timeout > base::Duration{} ? pool->run_timeout
+                                                                       : std::chrono::hours(24);
+    }
+
+    void note_failure(services::ProbeOutcome outcome, const std::string& why) {
+        trusted_until_ = {};
+        carriers_.router().on_probed(key_, outcome, why, carriers_.loop().now());
+        follow(carriers_.router().services().registrations().find(key_.first, key_.second));
+    }
+
+    void on_probed(const base::Result<unsigned>& status) {
+        const std::unique_ptr<HttpCall> ended = std::move(probe_);
+        const std::vector<OnReady> waiting = std::exchange(awaiting_probe_, {});
+        // A server that is silent, or speaks only HTTP/2, is asked less often.
+        trusted_until_ = carriers_.loop().now() + std::chrono::milliseconds(status ? 100 : 10'000);
+        base::Result<void> ready;
+        if (status && *status == 503) {
+            ready = base::Error{"no-instance", "HTTP status 503 for " + health_path()};
+            note_failure(services::ProbeOutcome::refused, ready.error().detail);
+        }
+        for (const OnReady& then : waiting) {
+            then(ready);
+        }
+        timer_.set(carriers_.loop().now());
+    }
+
+    // The caller has gone.
+    void abandon(Job& job) {
+        const bool must_finish =
+            job.connection ? job.connection->must_finish() : job.call && finishes_;
+        end(job, must_finish                  ? job.overdue_at - carriers_.loop().now()
+                 : job.connection || job.call ? hang_up_time
+                                              : base::Duration{});
+    }
 
     void end(Job& job, base::Duration delay = {}) {
         job.ends_at = std::min(job.ends_at, carriers_.loop().now() + delay);
@@ -100,10 +173,19 @@ private:
                 return fail(*job, {"bad-envelope", request.error().detail});
             }
             job->request = std::move(*request);
-            job->request.host = key_.first;
+            job->request.host = host_.empty() ? key_.first : host_;
             http::mark_call(job->request, envelope::call_id(client_.frame().body, asked),
                             job->is_duplicate);
         }
+        job->overdue_at = carriers_.loop().now() + run_timeout();
+        when_ready([this, weak = std::weak_ptr(job)](const base::Result<void>& ready) {
+            if (const auto waiting = weak.lock(); waiting && !waiting->is_cancelled) {
+                ready ? dial(waiting) : fail(*waiting, ready.error());
+            }
+        });
+    }
+
+    void dial(const std::shared_ptr<Job>& job) {
         job->dialler = std::make_unique<io::Dialler>(
             carriers_.loop(), endpoint_of(address_), std::chrono::seconds(5),
             [this, weak = std::weak_ptr(job)](base::Result<std::unique_ptr<io::Stream>> server) {
@@ -117,7 +199,7 @@ private:
                 job->ends_at == base::never) {
                 job->is_cancelled = true;
                 job->outcome = base::Error{"cancelled", "the job was cancelled"};
-                end(*job, job->socket != nullptr || job->call ? hang_up_time : base::Duration{});
+                abandon(*job);
             }
         }
     }
@@ -125,15 +207,11 @@ private:
     void on_dialled(const std::shared_ptr<Job>& job,
                     base::Result<std::unique_ptr<io::Stream>> server) {
         if (!server) {
-            carriers_.router().on_probed(key_, outcome_of(server.error()), server.error().detail,
-                                         carriers_.loop().now());
-            follow(carriers_.router().services().registrations().find(key_.first, key_.second));
+            note_failure(outcome_of(server.error()), server.error().detail);
             return fail(*job, {"no-instance", server.error().detail});
         }
-        if (const services::ConfiguredService* listed =
-                carriers_.router().services().configured(key_.first);
-            listed != nullptr && listed->sends_proxy_header) {
-            (*server)->write({{.own = local_proxy_header(), .shared = {}}});
+        if (base::Bytes header = preface(); !header.empty()) {
+            (*server)->write({{.own = std::move(header), .shared = {}}});
         }
         if (job->ticket.empty()) {
             return call(*job, std::move(*server));
@@ -142,33 +220,47 @@ private:
         const std::shared_ptr<const void> lifetime(nullptr, [this, weak](const void*) {
             if (const auto gone = weak.lock()) {
                 gone->socket = nullptr;
-                end(*gone, hang_up_time);
+                abandon(*gone);
             }
         });
+        // The slot is free when the server has closed, however slowly the caller reads.
+        const auto on_ended = [this, weak] {
+            if (const auto running = weak.lock()) {
+                end(*running);
+            }
+        };
+        job->connection = std::make_shared<ServerConnection>(
+            std::move(*server),
+            ServerConnection::Options{
+                .is_http = is_http(), .host = host_, .finishes = finishes_, .on_ended = on_ended});
         const base::Result<StreamSocket*> socket = owner_.streams_.join_caller(
-            std::move(*server), job->ticket, "server " + key_.first, lifetime);
+            job->connection->stream(), job->ticket, "server " + key_.first, lifetime);
         if (!socket) {
             return fail(*job, socket.error());
         }
         job->socket = *socket;
-        job->socket->observe([this, weak](base::ByteView bytes) {
-            if (const auto running = weak.lock()) {
-                on_bytes(*running, base::as_text(bytes));
-            }
-        });
     }
 
-    // The slot is free when the server has closed, however slowly the caller reads. The pool learns of a
-    // broken server from its status.
-    void on_bytes(Job& job, std::string_view bytes) {
-        if (!std::exchange(job.has_response, true) && is_http() &&
-            (bytes.starts_with("HTTP/1.1 5") || bytes.starts_with("HTTP/1.0 5"))) {
+    // The caller has its response already, so this outcome is only for WorkerRecords::on_server_error().
+    void judge(Job& job) {
+        // A server without its model still serves pages. So after a failure, this many GETs prove nothing.
+        constexpr unsigned ignored_reads_max = 4;
+        const http::ServerExchange& exchange = job.connection->exchange();
+        const unsigned status = exchange.status();
+        const bool is_cut = exchange.awaits_response() && !job.connection->has_caller_hung_up();
+        if (status >= 500 || (is_cut && status < 400)) {
             job.outcome =
-                base::Error{"failed", "the server has answered with a status of 500 or more"};
+                base::Error{"failed", "the server's answer is incomplete, or has a status of 5xx"};
+            trusted_until_ = {};
+        } else if (exchange.awaits_request() || (exchange.awaits_response() && status == 0) ||
+                   (exchange.only_reads() && (status == 404 || ignored_reads_ > 0))) {
+            job.outcome = base::Error{"cancelled", "the request says nothing about the server"};
+            ignored_reads_ -= ignored_reads_ > 0 ? 1U : 0U;
+            return;
+        } else if (status >= 400) {
+            job.outcome = base::Error{"http-" + std::to_string(status), "the server refuses it"};
         }
-        if (bytes.empty()) {
-            end(job);
-        }
+        ignored_reads_ = job.outcome || exchange.only_reads() ? 0 : ignored_reads_max;
     }
 
     void call(Job& job, std::unique_ptr<io::Stream> server) {
@@ -221,12 +313,17 @@ private:
         for (const std::shared_ptr<Job>& job : std::list(jobs_)) {
             if (job->is_cancelled) {
                 job->dialler.reset();
-                job->call.reset();
+                if (!finishes_) {
+                    job->call.reset();
+                }
                 if (StreamSocket* socket = std::exchange(job->socket, nullptr)) {
                     socket->abort({"timeout", "the pool has cancelled the job"});
                 }
             }
             if (job->ends_at <= carriers_.loop().now()) {
+                if (job->connection && job->outcome) {
+                    judge(*job);
+                }
                 jobs_.remove(job);
                 answer(*job);
             }
@@ -246,6 +343,13 @@ private:
     services::InstanceKey key_;
     envelope::InstanceAddress address_;
     std::optional<envelope::ServiceEntry> attached_;
+    std::string host_;  // empty if requests keep theirs
+    bool finishes_ = false;
+    services::Check check_;
+    std::unique_ptr<HttpCall> probe_;
+    std::vector<OnReady> awaiting_probe_;
+    base::Instant trusted_until_{};
+    unsigned ignored_reads_ = 0;
     std::size_t refused_ = 0;  // until review() has reported them
     std::list<std::shared_ptr<Job>> jobs_;
     io::Timer timer_{carriers_.loop(), [this] { review(); }};
@@ -256,6 +360,19 @@ ServerWorkers::ServerWorkers(Carriers& carriers, ByteStreams& streams)
     : carriers_(carriers), streams_(streams), timer_(carriers.loop(), [this] { review(); }) {}
 
 ServerWorkers::~ServerWorkers() = default;
+
+void ServerWorkers::when_ready(const services::InstanceKey& server, OnReady then) {
+    const auto found = workers_.find(server);
+    found != workers_.end() ? found->second->when_ready(std::move(then)) : then({});
+}
+
+std::unique_ptr<io::Stream> ServerWorkers::for_query(const services::InstanceKey& server,
+                                                     std::unique_ptr<io::Stream> socket) {
+    const auto found = workers_.find(server);
+    const ServerConnection::Options options{.host = found != workers_.end() ? found->second->host()
+                                                                            : ""};
+    return std::make_shared<ServerConnection>(std::move(socket), options)->stream();
+}
 
 void ServerWorkers::review() {
     const router::Router& router = carriers_.router();

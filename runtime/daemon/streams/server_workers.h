@@ -27,6 +27,13 @@ public:
         }
     }
 
+    // Asks the server whether it is healthy, unless it has just said so. It may call `then` at once.
+    using OnReady = std::function<void(const base::Result<void>&)>;
+    void when_ready(const services::InstanceKey& server, OnReady then);
+    // Applies the server's options to the connection of a query.
+    std::unique_ptr<io::Stream> for_query(const services::InstanceKey& server,
+                                          std::unique_ptr<io::Stream> socket);
+
 private:
     class Worker;
 

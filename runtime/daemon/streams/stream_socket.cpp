@@ -55,9 +55,6 @@ void StreamSocket::abort(const base::Error& why) {
 
 void StreamSocket::Program::on_read(base::ByteView bytes,
                                     const std::shared_ptr<base::Bytes>& owner) {
-    if (of.observer_) {
-        of.observer_(bytes);
-    }
     of.end_->send(bytes, &owner, of.loop_.now());
     if (of.end_->room() == 0) {
         of.socket_->stop_reading();
@@ -69,9 +66,6 @@ std::size_t StreamSocket::Program::read_bytes_max() const {
 }
 
 bool StreamSocket::Program::on_end() {
-    if (of.observer_) {
-        of.observer_({});
-    }
     of.has_ended_ = true;
     of.end_->end(of.loop_.now());
     return true;

@@ -36,8 +36,6 @@ public:
     void join(std::shared_ptr<router::StreamEnd> end);
     // The same for a socket from which these bytes were read, and perhaps its end.
     void join(std::shared_ptr<router::StreamEnd> end, base::Bytes first_bytes, bool has_ended);
-    // `observer` sees what the program sends, and no bytes at its end.
-    void observe(std::function<void(base::ByteView)> observer) { observer_ = std::move(observer); }
     // Sends bytes that were read from the socket before join().
     void send_first(base::Bytes bytes);
     // Writes everything that has come for the program.
@@ -77,7 +75,6 @@ private:
     Owner& owner_;
     io::Loop& loop_;
     std::function<void()> on_opened_;
-    std::function<void(base::ByteView)> observer_;
     std::shared_ptr<router::StreamEnd> end_;
     std::vector<io::WriteChunk> to_write_;
     std::size_t unfinished_ = 0;  // bytes of the write that is under way

@@ -1,0 +1,183 @@
+"""How a pool judges its servers, and which requests hold a slot: docs/servers.md."""
+
+import contextlib
+import http.client
+import http.server
+import os
+import select
+import socket
+import threading
+import unittest
+
+from tests.fixtures.harness import stop_haproxy, until
+from tests.programs.test_server_pools import ServerMesh
+
+GOOD = b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n[DONE]"
+
+
+def status(code):
+    return b"HTTP/1.1 %d X\r\nContent-Length: 0\r\n\r\n" % code
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.server.hosts.add(self.headers["Host"])
+        if self.server.health is None:
+            self.server.probes += 1
+            self.rfile.read()
+        else:
+            self.wfile.write(self.server.health)
+
+    def do_POST(self):
+        self.server.hosts.add(self.headers["Host"])
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.server.posts.append(self.connection)
+        self.server.gate.wait()
+        self.wfile.write(self.server.answer)
+
+    def handle(self):
+        with contextlib.suppress(ConnectionError):
+            super().handle()
+
+
+class ScriptedServers(ServerMesh):
+    def serve(self, *options, confined=False, health=GOOD, answer=GOOD):
+        server = self.world.stack.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+        server.health, server.answer, server.address = health, answer, f"127.0.0.1:{server.server_port}"
+        server.hosts, server.posts, server.probes, server.gate = set(), [], 0, threading.Event()
+        server.gate.set()
+        self.world.in_background(server.serve_forever, 0.05)
+        self.addCleanup(server.shutdown)
+        self.addCleanup(server.gate.set)
+        if confined:
+            self.agent(self.ephemeral("--offer", "llm"), "--register", f"llm=http://{server.address}",
+                       "--slots", 1, *options)
+        else:
+            self.succeeds(self.at("hub", "register", "llm", f"http://{server.address}", "--slots", 1, *options))
+        return server
+
+    def get(self, path, address=None):
+        client = http.client.HTTPConnection(address or self.address, timeout=90)
+        self.addCleanup(client.close)
+        client.request("GET", path)
+        return client
+
+    def workers(self):
+        return self.hub.ask("pools")["workers"]
+
+    def ask_in_turn(self, count):
+        for _ in range(count):
+            with contextlib.suppress(OSError, http.client.HTTPException), self.ask().getresponse() as response:
+                response.read()
+        until(lambda: not any(one["busy"] for one in self.workers()))
+
+
+class Slots(ScriptedServers):
+    def test_queries_need_no_slot_and_every_request_gets_the_servers_own_host(self):
+        ingress, folder = self.free_address(), self.world.folder / "i"
+        self.addCleanup(stop_haproxy, folder)
+        self.at_hub("ingress", self.world.write("routing.yml", 'routes: [{to: "mesh:llm"}]'), "--folder", folder,
+                    "--listen", f"http://{ingress}")
+        early, job = self.get("/v1/models"), self.ask()
+        self.have_to_wait(1)
+        server = self.serve("--rewrite-host", confined=True)
+        self.are_served(early, job)
+        caller = self.hub.client()
+        caller.request("llm", {})
+        server.gate.clear()
+        running = self.ask()
+        until(lambda: len(server.posts) == 3)
+        page = self.get("/healthy-recipes")
+        self.are_served(self.get("/health?x"), until(lambda: self.get("/api/tags", ingress), 20, every=0.1))
+        self.assertEqual(caller.request("llm", None, headers={":path": "/v1/models"}).data, b"[DONE]")
+        self.have_to_wait(1)
+        server.gate.set()
+        self.are_served(running, page)
+        self.assertEqual(server.hosts, {server.address})
+
+    def test_access_rules_apply_to_queries(self):
+        self.serve()
+        self.are_served(self.get("/health"))
+        self.succeeds(self.apply("services: [{name: llm, policy: pool}]\naccess: {llm: {call: [app]}}", "--yes"))
+        with self.assertRaises(ConnectionError):
+            self.get("/health").getresponse()
+        self.assertEqual(self.at("hub", "request", "llm", "null", "--header", ":path=/health").returncode, 6)
+
+    def test_finish_requests_hides_a_hang_up_and_a_reset(self):
+        server = self.serve("--finish-requests")
+        for resets in 0, 1:
+            server.posts.clear()
+            server.gate.clear()
+            impatient = self.ask()
+            until(lambda: server.posts)
+            impatient.sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, bytes([resets]) + bytes(7))
+            impatient.close()
+            patient = self.ask()
+            until(lambda: self.workers()[0]["oldestJobMs"] > 1500, every=0.2)
+            self.assertEqual((len(server.posts), select.select(server.posts, [], [], 0)[0]), (1, []))
+            server.gate.set()
+            self.are_served(patient)
+
+    @unittest.skipUnless(os.environ.get("JETWAY_LONG"), "it waits for 30 s")
+    def test_a_patient_query_is_demand(self):
+        query = self.get("/v1/models")
+        until(lambda: self.hub.ask("pools")["pools"][0]["waiting"], 60, every=0.5)
+        self.serve(confined=True)
+        self.are_served(query)
+
+    def test_a_run_timeout_ends_a_stalled_upload(self):
+        self.pool("wait: 10m, run_timeout: 2s")
+        server = self.serve("--finish-requests")
+        with socket.create_connection(self.address.split(":"), 120) as stalled:
+            stalled.sendall(b"POST / HTTP/1.1\r\nHost: slow\r\nContent-Length: 9\r\n\r\n1")
+            until(lambda: "slow" in server.hosts)
+            waiting = self.ask()
+            self.assertIn(b" 504 ", stalled.recv(99))
+        self.are_served(waiting)
+
+
+class Health(ScriptedServers):
+    def test_a_server_that_says_503_is_out_long_before_its_next_check(self):
+        server = self.serve("--check", "interval=1h")
+        self.ask_in_turn(1)
+        server.health = status(503)
+
+        def held_request():
+            client = self.ask()
+            until(lambda: select.select([client.sock], [], [], 0)[0] or "status 503" in str(self.hub.ask("services")))
+            return "status 503" in str(self.hub.ask("services")) and client
+        client = until(held_request, 30)
+        self.have_to_wait(1)
+        server.health = GOOD
+        self.are_served(client)
+
+    def test_http2_and_silence_pass_the_default_check_and_503_does_not(self):
+        server = self.serve("--check", "interval=50ms timeout=200ms unhealthy=1", health=b"\0\0\0\4\0\0\0\0\0")
+        self.ask_in_turn(1)
+        server.health = None
+        until(lambda: server.probes > 2)
+        self.are_served(self.ask())
+        server.health = status(503)
+        until(lambda: "status 503" in str(self.hub.ask("services")))
+
+    def test_the_whole_answer_counts(self):
+        server = self.serve()
+        for answer, failed in (status(400), 0), (b"HTTP/1.1 100 X\r\n\r\n" + status(500), 1), (GOOD[:-1], 2), (b"", 3):
+            server.answer = answer
+            self.ask_in_turn(1)
+            self.assertEqual([(one["finished"], one["failed"]) for one in self.workers()], [(0, failed)])
+        server.answer = status(500)
+        self.assertIn("http-500", self.at("hub", "request", "llm", "1").stderr)
+        self.assertEqual(self.workers()[0]["failed"], 4)
+
+    def test_a_server_without_its_model_is_held_back_but_is_not_broken(self):
+        lacking = self.serve(answer=status(404))
+        for _ in range(5):
+            self.ask_in_turn(1)
+            self.are_served(self.get("/"))
+        good = self.serve()
+        until(lambda: self.ask_in_turn(1) or (good.posts and len(lacking.posts) > 5), 30, every=0.1)
+        self.assertIn("whether it has the model", self.at("hub", "pools").stdout)
+        self.assertFalse(any(one["failedTrial"] for one in self.workers()))
+        lacking.answer = GOOD
+        until(lambda: self.ask_in_turn(1) or not any(one["refusing"] for one in self.workers()), 70, every=0.1)
