@@ -101,7 +101,7 @@ class Slots(ScriptedServers):
         self.succeeds(self.apply("services: [{name: llm, policy: pool}]\naccess: {llm: {call: [app]}}", "--yes"))
         with self.assertRaises(ConnectionError):
             self.get("/health").getresponse()
-        self.assertEqual(self.at("hub", "request", "llm", "null", "--header", ":path=/health").returncode, 6)
+        self.assertEqual(self.at("hub", "request", "llm", "--header", ":path=/health", stdin="").returncode, 6)
 
     def test_finish_requests_hides_a_hang_up_and_a_reset(self):
         server = self.serve("--finish-requests")
