@@ -258,7 +258,8 @@ export class MapCall {
     // A new call takes four round trips and an upload to begin, so this one lasts for many.
     const pace = owner.paces.get(this.#worker);
     this.#lifetime = Math.max(this.#lifetime, Math.min(80 * (pace?.roundTrip ?? 0), 10_000), Math.min(60 * this.#uploadTime, 60_000));
-    this.#isSpent ||= this.#movedAt > 0 && (pace !== undefined || this.#resultAt > 0) && now >= this.#began + this.#lifetime;
+    const isLastRound = owner.knownLeft === 0 && owner.queue.length <= owner.calls.size;
+    this.#isSpent ||= !isLastRound && this.#movedAt > 0 && (pace !== undefined || this.#resultAt > 0) && now >= this.#began + this.#lifetime;
     const tasks = this.#isSpent ? [] : this.#choose(this.#room(pace), now);
     // A call that is held keeps the next ones from this slot, so that they reach an idle one.
     const linger = owner.awaitingTurn.has(this) || !this.#isIdle ? 3000 : 100;
@@ -273,9 +274,10 @@ export class MapCall {
   #room(pace: Pace | undefined): number {
     const { queue, calls, knownLeft = Infinity, resultSize } = this.#owner;
     if (pace === undefined || pace.itemTime >= 1000) {
-      // A worker without `acks` would discard the second item. The last ones go to whichever slot is free first.
+      // A worker without `acks` would discard the second item. The last ones go to whichever slot is free first,
+      // unless that slot would wait long for their upload.
       const pays = pace ? pace.itemTime < this.#lifetime : this.#uploadTime > SLOW_UPLOAD;
-      this.depth = pays && this.#hasAcks && queue.length >= calls.size ? 2 : 1;
+      this.depth = pays && this.#hasAcks && (queue.length >= calls.size || (pace && this.#uploadTime > SLOW_UPLOAD)) ? 2 : 1;
       return Math.min(1, this.depth - this.sent.length);
     }
     const ahead = Math.min((2 * pace.roundTrip + LEAD_TIME) / pace.itemTime, LEAD_RESULT_BYTES / resultSize);

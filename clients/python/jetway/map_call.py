@@ -268,9 +268,11 @@ class Call:
         """How many items the next message may have."""
         owner = self._owner
         if pace is None or pace.item_time >= 1:
-            # A worker without `acks` would discard the second item. The last ones go to whichever slot is free first.
+            # A worker without `acks` would discard the second item. The last ones go to whichever slot is free first,
+            # unless that slot would wait long for their upload.
             pays = pace.item_time < self._lifetime(pace) if pace else self._upload_time > SLOW_UPLOAD
-            self.depth = 2 if pays and self._has_acks and len(owner.queue) >= len(owner.calls) else 1
+            is_due = len(owner.queue) >= len(owner.calls) or (pace and self._upload_time > SLOW_UPLOAD)
+            self.depth = 2 if pays and self._has_acks and is_due else 1
             return min(1, self.depth - len(self.sent))
         ahead = int((2 * pace.round_trip + LEAD_TIME) / pace.item_time)
         self.depth = min(2 + min(ahead, LEAD_RESULT_BYTES // owner.result_size), DEPTH_MAX)
@@ -353,7 +355,8 @@ class Call:
                     pace = owner.paces.get(self._worker)
                     lifetime = max(lifetime, self._lifetime(pace))
                     is_measured = pace or self._result_at
-                    if self._moved_at and is_measured and self._now() >= self._began + lifetime:
+                    is_last_round = owner.known_left == 0 and len(owner.queue) <= len(owner.calls)
+                    if self._moved_at and is_measured and self._now() >= self._began + lifetime and not is_last_round:
                         break
                     self.wake.clear()
                     if tasks := self._choose(self._room(pace)):
