@@ -53,7 +53,8 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Handover, machine, incarnation, made_at, made
 // Routers of 0.2.0 neither write nor read these. A missing key gets its default, so more can be added.
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(JobTicket, job, attempt, number, owner_incarnation,
                                                 worker_incarnation, loss_timeout_ms, has_reruns,
-                                                has_known_receiver, has_several_receivers, receiver)
+                                                has_known_receiver, has_several_receivers, receiver,
+                                                grant)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(OutcomeTag, job, answer, owner)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(JobRequest, service, source, answer_to, id,
                                                 is_protected, is_streamed)

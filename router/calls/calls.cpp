@@ -1,11 +1,10 @@
 #include "router/calls/calls.h"
 
-#include <charconv>
-
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
 #include "router/calls/envelope_spans.h"
 #include "router/forwarding/confinement.h"
+#include "router/table/queueing.h"
 
 namespace jetway::router {
 
@@ -234,11 +233,13 @@ bool Calls::take_for_pool(Transit& transit, const Destination& to, const Decisio
             return true;
         }
     }
-    const PoolKey key = PoolKey::of(to, view.source);
+    const PoolKey key = PoolKey::of(with_worker_kind(to, view), view.source);
     // Its router doesn't know the rule, so its other jobs would come without a tunnel, too.
     if (transit.trust == Trust::link && options_.access.protects(name)) {
         if (has_grant) {
-            pools_.on_notice({SlotNotice::decline_code, sender, key.text(), 0}, now);
+            pools_.on_notice(
+                {SlotNotice::decline_code, sender, key.text(), 0, {}, pools_.grant_of(transit)},
+                now);
             send_notice(SlotNotice{SlotNotice::grant_code, sender, key.text(), 0}, now);
         }
         return false;
@@ -273,10 +274,8 @@ void Calls::send_notice(const SlotNotice& notice, base::Instant now) {
     envelope::EnvelopeFields fields;
     fields.destination = router;
     fields.data = jobs;
-    const std::string waited_ms =
-        notice.waited ? std::to_string(*notice.waited / std::chrono::milliseconds(1)) : "";
-    send_error(fields, {std::string(notice.code), waited_ms, {}, std::string(notice.pool)}, false,
-               now);
+    send_error(fields, {std::string(notice.code), notice.message(), {}, std::string(notice.pool)},
+               false, now);
 }
 
 void Calls::send_notice(const RequestNotice& notice, base::Instant now) {
@@ -510,11 +509,7 @@ bool Calls::take_notice(const Transit& transit, base::Instant now) {
         has_room = pools_.keeper().on_notes(transit, now);
     } else if (from.service == "router" && envelope::Cursor(view.data).read_unsigned(jobs)) {
         SlotNotice notice{error.code, from.machine, error.destination, jobs};
-        const std::string& text = error.message;
-        if (std::uint32_t ms = 0;
-            std::from_chars(text.data(), text.data() + text.size(), ms).ec == std::errc{}) {
-            notice.waited = std::chrono::milliseconds(ms);
-        }
+        notice.read_message(error.message);
         has_room = pools_.has_room_for(notice);
         if (has_room) {
             pools_.on_notice(notice, now);

@@ -67,8 +67,8 @@ void JobKeeper::on_note(const JobPeer& from, const JobNote& note, base::Instant 
     const KeptAnswer* answer = note.verb == absent ? answers_.find(note.id) : nullptr;
     if (note.verb <= disown) {
         if (!attempts_.all().contains(note.id) && note.text != JobNote::answer_query) {
-            announced_.push_back(
-                {from.machine, note.id, note.text, note.verb == query || note.verb == cancel});
+            announced_.push_back({from.machine, note.id, note.text,
+                                  note.verb == query || note.verb == cancel, note.grant});
         }
         attempts_.on_note(from, note, now);
     } else if ((note.verb >= received && note.verb <= rejected) ||

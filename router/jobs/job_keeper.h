@@ -45,6 +45,7 @@ public:
         JobId attempt = 0;
         std::string service;  // empty from an older router
         bool is_coming = false;
+        GrantNumber grant = 0;
     };
     std::vector<Announced> take_announced() { return std::exchange(announced_, {}); }
     // True for the error of an older relay about a job that its owner will send again.

@@ -47,13 +47,14 @@ bool read_fields(base::ByteView array, Fields&... fields) {
 }
 
 void pack_ticket(envelope::Packer& packer, const JobTicket& ticket) {
-    packer.array(11).number(ticket.job).number(ticket.attempt).number(ticket.number);
+    packer.array(12).number(ticket.job).number(ticket.attempt).number(ticket.number);
     packer.number(ticket.owner_incarnation).number(ticket.worker_incarnation);
     packer.number(ticket.loss_timeout_ms).boolean(ticket.has_reruns);
     packer.boolean(ticket.has_known_receiver)
         .boolean(ticket.has_several_receivers)
         .text(ticket.receiver)
-        .boolean(ticket.is_open);
+        .boolean(ticket.is_open)
+        .number(ticket.grant);
 }
 
 std::optional<JobTicket> unpack_ticket(base::ByteView array) {
@@ -64,7 +65,8 @@ std::optional<JobTicket> unpack_ticket(base::ByteView array) {
                            ticket.loss_timeout_ms, ticket.has_reruns, ticket.has_known_receiver,
                            ticket.has_several_receivers, ticket.receiver, newer...);
     };
-    if ((!read(ticket.is_open) && !read()) || ticket.job == 0 || ticket.attempt == 0) {
+    if ((!read(ticket.is_open, ticket.grant) && !read(ticket.is_open) && !read()) ||
+        ticket.job == 0 || ticket.attempt == 0) {
         return std::nullopt;
     }
     ticket.loss_timeout_ms = std::min(ticket.loss_timeout_ms, loss_timeout_ms_max);
@@ -195,16 +197,21 @@ bool looks_like_alias(base::ByteView id) {
 
 void append_note(base::Bytes& to, const JobNote& note) {
     envelope::Packer packer(to);
-    packer.array(5).number(static_cast<std::uint64_t>(note.verb)).number(note.id);
+    packer.array(note.grant != 0 ? 6 : 5)
+        .number(static_cast<std::uint64_t>(note.verb))
+        .number(note.id);
     packer.number(note.owner_incarnation).text(base::utf8_prefix(note.text, note_text_max));
     if (!note.searched) {
         note.running_ms ? packer.number(*note.running_ms) : packer.nil();
-        return;
+    } else {
+        const auto& [ticket, request] = *note.searched;
+        pack_ticket(packer.array(6), ticket);
+        packer.text(request.service).text(request.source).text(request.answer_to).raw(request.id);
+        packer.boolean(request.is_streamed);
     }
-    const auto& [ticket, request] = *note.searched;
-    pack_ticket(packer.array(6), ticket);
-    packer.text(request.service).text(request.source).text(request.answer_to).raw(request.id);
-    packer.boolean(request.is_streamed);
+    if (note.grant != 0) {
+        packer.number(note.grant);
+    }
 }
 
 std::vector<JobNote> read_notes(base::ByteView data) {
@@ -216,7 +223,11 @@ std::vector<JobNote> read_notes(base::ByteView data) {
         JobNote note;
         std::uint64_t verb = 0;
         base::ByteView searched;
-        if (read_fields(array, verb, note.id, note.owner_incarnation, note.text, searched) &&
+        const auto read = [&](auto&... newer) {
+            return read_fields(array, verb, note.id, note.owner_incarnation, note.text, searched,
+                               newer...);
+        };
+        if ((read(note.grant) || read()) &&
             verb <= static_cast<std::uint64_t>(JobNote::Verb::parked)) {
             note.verb = static_cast<JobNote::Verb>(verb);
             note.searched = unpack_searched(searched);

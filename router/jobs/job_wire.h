@@ -15,6 +15,8 @@ namespace jetway::router {
 
 // Names a job, or one attempt at it. It can't be guessed, and is never 0.
 using JobId = std::uint64_t;
+// Names a reserved slot at its worker's router. It is 0 if either router is older than 0.5.0.
+using GrantNumber = std::uint64_t;
 
 struct JobTicket {
     JobId job = 0;
@@ -28,6 +30,7 @@ struct JobTicket {
     bool has_several_receivers = false;
     std::string receiver{};  // the machine that an earlier attempt may have answered to
     bool is_open = false;    // it is not protected, even if it takes a tunnel
+    GrantNumber grant = 0;
 
     base::Duration loss_timeout() const { return std::chrono::milliseconds(loss_timeout_ms); }
 };
@@ -95,6 +98,7 @@ struct JobNote {
     std::string text{};                                          // a machine, or a reason
     std::optional<std::pair<JobTicket, JobRequest>> searched{};  // for `search`
     std::optional<std::uint64_t> running_ms{};                   // not from routers before 0.5.0
+    GrantNumber grant = 0;                                       // from the owner
 };
 
 // A tag makes an envelope longer by less than this.

@@ -54,7 +54,11 @@ void relax_options(OwnedJob& job, const JobPeers& peers) {
 // Keeps the job's slot until a query about it has arrived, which can take long in a busy tunnel. This
 // note names no job, so it can take the open path, as the grant did.
 void announce(const SentAttempt& attempt, JobPeers& peers, base::Instant now) {
-    peers.post({attempt.machine}, {JobNote::Verb::query, 0, 0, attempt.request.service}, now);
+    peers.post({attempt.machine},
+               {.verb = JobNote::Verb::query,
+                .text = attempt.request.service,
+                .grant = attempt.ticket.grant},
+               now);
 }
 
 bool is_overdue(const SentAttempt& attempt, const OwnedJob& job, const RouteTable& table,
@@ -104,7 +108,7 @@ bool OwnedJobs::has_room(const ServiceEntry* pool) const {
 }
 
 JobTicket OwnedJobs::begin(const WaitingQueue::Entry& entry, const ServiceEntry& service,
-                           const MachineEntry& machine, base::Instant now) {
+                           const MachineEntry& machine, GrantNumber grant, base::Instant now) {
     const Transit& transit = entry.transit;
     OwnedJob& job = jobs_[transit.job];
     job.request = JobRequest::of(transit.view, service.name, transit.is_protected);
@@ -137,7 +141,9 @@ JobTicket OwnedJobs::begin(const WaitingQueue::Entry& entry, const ServiceEntry&
             !job.request.is_hairpin() || peers_.has_heard_of(job.request.answer_to),
         .has_several_receivers = receivers != nullptr && receivers->is_on_several_machines(),
         .receiver = job.receiver,
-        .is_open = !transit.is_protected};
+        .is_open = !transit.is_protected,
+        .grant = grant};
+    spread_of(service.name).on_sent(machine.name);
     attempts_[job.attempt] = {
         .ticket = ticket, .request = job.request, .machine = machine.name, .heard_at = now};
     return ticket;
@@ -157,8 +163,19 @@ void OwnedJobs::begin_transfer(Transit& job, JobId id, const MachineEntry& machi
     }
 }
 
+bool OwnedJobs::claim_grant(std::string_view machine, GrantNumber grant, base::Instant now) {
+    const auto found = std::ranges::find_if(attempts_, [&](const auto& one) {
+        return one.second.ticket.grant == grant && one.second.machine == machine &&
+               !one.second.is_presumed_lost;
+    });
+    if (found != attempts_.end()) {
+        announce(found->second, peers_, now);
+    }
+    return found != attempts_.end();
+}
+
 void OwnedJobs::post(const SentAttempt& attempt, JobNote::Verb verb, base::Instant now) {
-    JobNote note{verb, attempt.ticket.attempt};
+    JobNote note{.verb = verb, .id = attempt.ticket.attempt, .grant = attempt.ticket.grant};
     if (verb == JobNote::Verb::search) {
         note.searched.emplace(attempt.ticket, attempt.request);
     } else if (verb != JobNote::Verb::forget && attempt.running_since == base::never) {
@@ -224,6 +241,7 @@ bool OwnedJobs::revives(SentAttempt& attempt, const JobNote& note) {
     attempt.is_presumed_lost = false;
     job.attempt = attempt.ticket.attempt;
     job.lost_workers.pop_back();
+    spread_of(job.request.service).on_sent(attempt.machine);
     bytes_.add(job.request.service, body_size_of(job));
     requeued_.erase(found->first);
     withdrawn_.insert(found->first);
@@ -306,6 +324,7 @@ void OwnedJobs::on_bounced(JobId attempt) {
 void OwnedJobs::end_attempt(OwnedJob& job, bool is_silent, base::Instant now) {
     const auto attempt = attempts_.find(std::exchange(job.attempt, 0));
     bytes_.remove(job.request.service, body_size_of(job));
+    spread_of(job.request.service).on_ended(attempt->second.machine, now - job.sent_at, now);
     if (is_silent && attempts_.size() < size_max / 2) {
         attempt->second.is_presumed_lost = true;
         attempt->second.heard_at = now;
@@ -452,6 +471,9 @@ base::Instant OwnedJobs::review(bool is_beat, base::Instant now) {
                (now - attempt.heard_at >= JobPeers::absence_max ||
                 (!jobs_.contains(attempt.ticket.job) && is_forgotten(attempt.machine, peers_)));
     });
+    for (auto one = spreads_.begin(); is_beat && one != spreads_.end();) {
+        one = one->second.expire(now) ? spreads_.erase(one) : std::next(one);
+    }
     base::Instant next = base::never;
     overdue_at_.clear();
     std::vector<JobId> silent;
@@ -469,7 +491,7 @@ base::Instant OwnedJobs::review(bool is_beat, base::Instant now) {
             now - job.sent_at >= JobPeers::beat_interval / 2) {
             announce(attempt, peers_, now);
         }
-        if (is_overdue(attempt, job, peers_.table(), now)) {
+        if (attempt.ticket.grant == 0 && is_overdue(attempt, job, peers_.table(), now)) {
             overdue_at_.insert(attempt.machine);
         }
         if (!job.is_cancelled && !has_caller(job, now)) {
@@ -575,6 +597,7 @@ void OwnedJobs::restore(Stored stored, base::Duration shift, base::Instant now) 
         job.from = 0;
         by_request_.emplace(job.request.key().hash(), id);
         if (job.attempt != 0) {
+            spread_of(job.request.service).on_sent(attempts_.at(job.attempt).machine);
             bytes_.add(job.request.service, body_size_of(job));
         } else {
             requeued_.insert(id);

@@ -13,6 +13,7 @@
 #include <set>
 
 #include "base/report.h"
+#include "router/jobs/job_spread.h"
 #include "router/jobs/kept_answers.h"
 #include "router/jobs/recent_ids.h"
 
@@ -87,15 +88,19 @@ public:
     // False while no further job shall leave its queue.
     bool has_room(const ServiceEntry* pool) const;
     // True if a job is overdue at that machine, which may therefore have granted its slot again.
+    // That applies only to routers whose grants have no numbers.
     bool has_overdue_transfer(const MachineEntry& machine) const {
         return !attempts_.empty() && overdue_at_.contains(machine.name);
     }
     // Call it before a job leaves for `machine`. ready() must have been called on `entry`.
     JobTicket begin(const WaitingQueue::Entry& entry, const ServiceEntry& service,
-                    const MachineEntry& machine, base::Instant now);
+                    const MachineEntry& machine, GrantNumber grant, base::Instant now);
     // Call it after that with the tagged job, unless it stays on this machine.
     void begin_transfer(Transit& job, JobId attempt, const MachineEntry& machine,
                         base::Instant now);
+    // Tells that machine again of the job for this grant. Returns false if there is none.
+    bool claim_grant(std::string_view machine, GrantNumber grant, base::Instant now);
+    JobSpread& spread_of(const std::string& pool) { return spreads_[pool]; }
     void on_note(const JobPeer& from, const JobNote& note, base::Instant now);
     // This router could not pass the job on.
     void on_bounced(JobId attempt);
@@ -156,7 +161,8 @@ private:
     std::set<std::pair<std::uint64_t, JobId>> by_request_;  // the hash of each job's key
     ByteCounts bytes_;  // of the bodies whose job has an attempt, by pool
 
-    std::set<std::string> overdue_at_;  // machines, at the last review
+    std::map<std::string, JobSpread> spreads_;  // by pool
+    std::set<std::string> overdue_at_;          // machines, at the last review
     std::set<JobId> requeued_;
     std::set<JobId> withdrawn_;
     std::map<std::string, Totals> totals_;

@@ -95,13 +95,15 @@ PoolWorkers::PoolWorkers(const Destinations& destinations, const PoolKey& key,
     to.wanted.capability = key.capability != 0 ? key.capability : to.wanted.capability;
     std::size_t ejections_left =
         service_->policy->breaker.on() ? ejections_allowed(*service_, table) : 0;
+    const WorkerKinds kinds = WorkerKinds::of(*service_);
     for (const Offer& offer : service_->offers) {
         const MachineEntry& machine = table.machine_at(offer.machine);
         const bool is_ejected =
             offer.is_ejected && offer.up() && machine.reachable() && ejections_left > 0;
         ejections_left -= is_ejected ? 1 : 0;
         if (offer.takes != Takes::envelopes ||
-            (!key.machine.empty() && key.machine != machine.name)) {
+            (!key.machine.empty() && key.machine != machine.name) ||
+            (to.wanted.capability == 0 && kinds.is_for_connections(*service_, offer))) {
             continue;
         }
         const bool fits = offer.up() && to.wanted.can(offer.capabilities.get());

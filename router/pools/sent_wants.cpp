@@ -29,6 +29,12 @@ void SentWants::on_grant_used(const std::string& machine, base::Instant now) {
     }
 }
 
+void SentWants::set_full(const std::string& machine, bool is_full) {
+    if (const auto found = sent_.find(machine); found != sent_.end()) {
+        found->second.is_full = is_full;
+    }
+}
+
 void SentWants::forget(const std::string& machine) {
     sent_.erase(machine);
     asked_ = 0;

@@ -34,6 +34,12 @@ public:
     std::vector<Notice> withdraw();
 
     base::Instant next_deadline() const;
+    bool has_asked(const std::string& machine) const { return sent_.contains(machine); }
+    // A machine is full if it has said that the latest want has to wait, or was not asked to say so.
+    void set_full(const std::string& machine, bool is_full);
+    bool is_full(const std::string& machine) const {
+        return has_asked(machine) && sent_.at(machine).is_full;
+    }
     bool empty() const { return sent_.empty(); }
 
 private:
@@ -43,6 +49,7 @@ private:
         base::Instant oldest{};
         std::uint64_t incarnation = 0;
         bool is_lasting = false;  // a router of 0.2.0 soon forgets a want
+        bool is_full = false;
     };
 
     void send(const std::string& machine, Sent& sent, std::uint64_t jobs, base::Instant now);

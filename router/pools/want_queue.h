@@ -49,6 +49,7 @@ public:
 
     std::size_t jobs() const;
     std::size_t size() const { return wants_.size(); }
+    bool contains(const std::string& machine) const { return wants_.contains(machine); }
     bool empty() const { return wants_.empty(); }
     base::Instant next_deadline() const { return empty() ? base::never : review_at_; }
 

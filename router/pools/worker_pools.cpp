@@ -5,6 +5,7 @@
 #include <charconv>
 
 #include "base/units.h"
+#include "router/table/queueing.h"
 
 namespace jetway::router {
 
@@ -169,7 +170,8 @@ void WorkerPools::add(Transit& job, const PoolKey& key, bool is_bound_here, base
     job.expires = now + wait -
                   (job.found_pool_full ? std::min(wait / 10, early_refusal_max) : base::Duration{});
     const bool has_grant =
-        is_bound_here && take_grant(envelope::split_address(job.view.source).machine, key, job.job);
+        is_bound_here &&
+        grants_.take(envelope::split_address(job.view.source).machine, grant_of(job), key, job.job);
     WaitingQueue& queue = has_grant ? pool.arrived : is_bound_here ? pool.bound : pool.unbound;
     if (!has_grant && policy != nullptr && policy->breaker.pending > 0 &&
         queue.size() >= policy->breaker.pending) {
@@ -203,7 +205,7 @@ void WorkerPools::queue_again(WaitingQueue::Entry job) {
     const envelope::EnvelopeView view = job.view();
     Destination to = destinations_.look_up(view.destination);
     destinations_.apply_rules(to, view.headers);
-    pool_of(PoolKey::of(to, view.source)).unbound.put_back(std::move(job));
+    pool_of(PoolKey::of(with_worker_kind(to, view), view.source)).unbound.put_back(std::move(job));
 }
 
 bool WorkerPools::on_returned(const RequestNotice& notice, bool is_from_tunnel) {
@@ -221,13 +223,18 @@ bool WorkerPools::on_returned(const RequestNotice& notice, bool is_from_tunnel) 
     return true;
 }
 
-// A new split or rule also applies to the jobs that wait.
+// A new split, rule or kind of worker also applies to the jobs that wait.
 void WorkerPools::follow_policies() {
     std::vector<WaitingQueue::Entry> jobs;
     for (auto& [text, pool] : pools_) {
         const ServiceEntry* service = table().service(pool.key.name);
-        if (service != nullptr && std::exchange(pool.policy_revision, service->policy_revision) !=
-                                      service->policy_revision) {
+        if (service == nullptr) {
+            continue;
+        }
+        const bool is_mixed = WorkerKinds::of(*service).is_mixed();
+        if (pool.policy_revision != service->policy_revision || pool.is_mixed != is_mixed) {
+            pool.policy_revision = service->policy_revision;
+            pool.is_mixed = is_mixed;
             std::ranges::move(pool.unbound.take_all(), std::back_inserter(jobs));
         }
     }
@@ -250,7 +257,8 @@ void WorkerPools::follow_workers(base::Instant now) {
 
 // Returns nothing if the job has to leave without a ticket.
 std::optional<JobTicket> WorkerPools::own(WaitingQueue::Entry& job, const PoolWorkers& workers,
-                                          const MachineEntry& machine, base::Instant now) {
+                                          const MachineEntry& machine, GrantNumber grant,
+                                          base::Instant now) {
     Transit& transit = job.transit;
     if (transit.job_role != JobRole::owned) {
         return std::nullopt;
@@ -268,14 +276,15 @@ std::optional<JobTicket> WorkerPools::own(WaitingQueue::Entry& job, const PoolWo
     transit.is_protected |=
         machine.is_confined || keeper_.peers().protects({workers.service()->name, view.destination,
                                                          view.source, view.reply_to});
-    return owned.begin(job, *workers.service(), machine, now);
+    return owned.begin(job, *workers.service(), machine, grant, now);
 }
 
 void WorkerPools::send(WaitingQueue::Entry entry, const PoolWorkers& workers,
-                       const MachineEntry& machine, const Offer* worker, base::Instant now) {
+                       const MachineEntry& machine, const Offer* worker, base::Instant now,
+                       GrantNumber grant) {
     --waiting_;
     entry.ready(now);
-    const std::optional<JobTicket> ticket = own(entry, workers, machine, now);
+    const std::optional<JobTicket> ticket = own(entry, workers, machine, grant, now);
     Transit job = entry.transit;
     if (worker != nullptr) {
         if (ticket && !keeper_.attempts().admit(job, *ticket, now)) {
@@ -474,7 +483,9 @@ void WorkerPools::refuse_without_worker(Pool& pool, const PoolWorkers& workers, 
 void WorkerPools::follow_keeper(base::Instant now) {
     has_news_ = keeper_.turn(now) || has_news_;
     for (const JobKeeper::Announced& job : keeper_.take_announced()) {
-        renew_grant(job, now);
+        if (!job.is_coming || !keeper_.attempts().all().contains(job.attempt)) {
+            grants_.renew(job, now + std::max(Grants::lifetime, options_.terminal.dead_after));
+        }
     }
     if (!keeper_.owned().has_changes() || is_stopped_) {
         return;
@@ -550,9 +561,15 @@ void WorkerPools::dispatch(base::Instant now) {
     for (Pool* pool : all) {
         const PoolWorkers& workers = *pool->workers;
         if (!is_stopping_) {
+            const std::size_t before = pool->unbound.size() + pool->granted.size();
             use_grants(*pool, workers, now);
             refuse_without_worker(*pool, workers, now);
             fill_slots(*pool, workers, now);
+            answer_wants(*pool, now);
+            if (std::exchange(pool->held_load, 1) < 1 &&
+                pool->unbound.size() + pool->granted.size() < before) {
+                has_news_ = true;  // the loads have changed
+            }
         }
         ask(*pool, workers, now);
         wake_at(std::min(pool->unbound.next_expiry(), pool->bound.next_expiry()));

@@ -10,7 +10,8 @@
 // waits at the worker's router. Lost wants and grants cost time, never a job: wants are repeated,
 // and both expire. A long queue holds its senders, before it refuses jobs.
 // Left to others: PoolWorkers says which workers a job may get, and JobKeeper follows it from there.
-// SentWants decides when a want is sent, and WantQueue whose turn it is.
+// SentWants decides when a want is sent, and WantQueue whose turn it is. Grants keeps the reserved
+// slots, and JobSpread decides which grant a job takes.
 #pragma once
 
 #include <deque>
@@ -25,27 +26,15 @@
 #include "router/connections/counters.h"
 #include "router/forwarding/flow_control.h"
 #include "router/jobs/job_keeper.h"
+#include "router/pools/grants.h"
 #include "router/pools/pool_workers.h"
 #include "router/pools/running_jobs.h"
 #include "router/pools/sent_wants.h"
+#include "router/pools/slot_notice.h"
 #include "router/pools/unowned_jobs.h"
 #include "router/pools/want_queue.h"
 
 namespace jetway::router {
-
-struct SlotNotice {
-    static constexpr std::string_view want_code = "pool-want";
-    static constexpr std::string_view urge_code = "pool-urge";
-    static constexpr std::string_view grant_code = "pool-grant";
-    static constexpr std::string_view decline_code = "pool-decline";
-    static constexpr std::string_view too_far_code = "pool-too-far";  // ignores the hop limit
-
-    std::string_view code;
-    std::string_view machine;  // the other one
-    std::string_view pool;     // the text of a PoolKey
-    std::uint64_t jobs = 0;    // that wait. A grant for 0 says that they would be refused
-    std::optional<base::Duration> waited{};  // by the oldest job, in a pool of servers
-};
 
 // A notice about one job or protected envelope, from the router that it was sent to.
 struct RequestNotice {
@@ -95,6 +84,7 @@ public:
         return pool_policy(table(), availability_.machines(), name);
     }
     bool has_granted(std::string_view machine, std::string_view name) const;
+    GrantNumber grant_of(const Transit& job) const;
 
     // The service of each slot that is reserved for a job on its way here.
     std::vector<std::string> reserved_slots() const;
@@ -162,25 +152,25 @@ public:
     const RunningJobs& running() const { return running_; }
 
 private:
-    struct Grant {
+    // A slot that another machine holds for us.
+    struct Granted {
         std::string machine;
-        std::string pool;  // the text of its key
-        std::string name;  // in its key
-        TerminalId worker = 0;
-        base::Instant expires{};
-        JobId attempt = 0;  // that is on its way, once its owner has said so
+        GrantNumber number = 0;
+        base::Instant since{};
+        std::size_t other_jobs = 0;  // of other callers there
     };
     struct Pool {
         PoolKey key;
         std::uint64_t policy_revision = 0;  // that its jobs got their key by
-        std::string opened_by{};            // the machine whose notice has made it
+        bool is_mixed = false;
+        std::string opened_by{};  // the machine whose notice has made it
         QueueHold hold{};
         std::unique_ptr<const PoolWorkers> workers{};  // valid only in dispatch()
         // As the callers' router.
         WaitingQueue unbound{};
         SentWants asked{};
-        std::vector<std::pair<std::string, base::Instant>>
-            granted{};                     // machines that hold a slot for us
+        std::vector<Granted> granted{};
+        double held_load = 1;  // in this turn, no job takes a slot of a machine that is so busy
         std::set<std::string> declined{};  // no waiting job could go there
         std::set<std::string> without_tunnel{};
         // The clients that were told to hold, with the address that they wrote.
@@ -194,13 +184,18 @@ private:
         base::Instant review_cut_off_at{};
 
         // As the workers' router.
-        WaitingQueue arrived{};    // with a grant, in this turn
-        WaitingQueue bound{};      // without one
-        WantQueue wants{};         // this machine is among them
-        std::uint64_t served = 0;  // when it last got a slot, by `slots_given_`
+        WaitingQueue arrived{};                  // with a grant, in this turn
+        WaitingQueue bound{};                    // without one
+        WantQueue wants{};                       // this machine is among them
+        std::set<std::string> awaiting_reply{};  // to their wants of this turn
+        std::uint64_t served = 0;                // when it last got a slot, by `slots_given_`
 
         std::size_t size() const { return unbound.size() + arrived.size() + bound.size(); }
         std::size_t bytes() const { return unbound.bytes() + arrived.bytes() + bound.bytes(); }
+        bool is_closed(const std::string& machine) const {
+            return forbidding.contains(machine) || too_far.contains(machine) ||
+                   without_tunnel.contains(machine);
+        }
         bool is_idle() const {
             return size() == 0 && asked.empty() && granted.empty() && wants.empty();
         }
@@ -217,7 +212,7 @@ private:
     std::string service_of(const PoolKey& key) const;
     Waiter waiter_for(const PoolKey& key, Waiter::Kind kind, base::Instant since) const;
     std::optional<JobTicket> own(WaitingQueue::Entry& job, const PoolWorkers& workers,
-                                 const MachineEntry& machine, base::Instant now);
+                                 const MachineEntry& machine, GrantNumber grant, base::Instant now);
     void start(Transit& job, const ServiceEntry& service, const Offer& worker, base::Instant now);
     std::size_t waiting_bytes() const;
     std::size_t unsent_jobs(TerminalId client, const std::string& address) const;
@@ -227,7 +222,7 @@ private:
         return {destinations_, key, options_.hop_limit};
     }
     void send(WaitingQueue::Entry entry, const PoolWorkers& workers, const MachineEntry& machine,
-              const Offer* worker, base::Instant now);
+              const Offer* worker, base::Instant now, GrantNumber grant = 0);
     void refuse_all(Entries jobs, Refusal refusal, std::string_view why, base::Instant now);
     void return_all(Entries jobs, const std::string& name, base::Instant now);
     bool awaits_network(Pool& pool, const WaitingQueue::Entry& job, base::Instant now);
@@ -236,8 +231,14 @@ private:
     const RouteTable& table() const { return destinations_.table(); }
     // worker_pools_slots.cpp
     void on_want(const SlotNotice& notice, const PoolKey& key, base::Instant now);
-    bool take_grant(std::string_view machine, const PoolKey& key, JobId attempt = 0);
-    void renew_grant(const JobKeeper::Announced& job, base::Instant now);
+    void on_grant(Pool& pool, const SlotNotice& notice, base::Instant now);
+    void decline(const Pool& pool, const Granted& grant, base::Instant now);
+    JobSpread::Slots slots_here(const PoolWorkers& workers, std::string_view caller) const;
+    JobSpread* spread_for(const Pool& pool, std::size_t job, base::Instant now);
+    void answer_wants(Pool& pool, base::Instant now);
+    bool awaits_idler_machine(Pool& pool, const MachineEntry& machine, std::size_t job,
+                              base::Instant now);
+    bool use_grant(Pool& pool, const Granted& grant, base::Instant now);
     std::optional<std::size_t> job_for(const Pool& pool, const MachineEntry& machine) const;
     JobOutlet::Path path_for(Pool& pool, const MachineEntry& machine, base::Instant now);
     static bool is_on_trial(const PoolWorkers& workers, const Offer& worker);
@@ -258,7 +259,7 @@ private:
     Actions& actions_;
     Counters& counters_;
     std::map<std::string, Pool, std::less<>> pools_;  // by the text of their key
-    std::deque<Grant> grants_;
+    Grants grants_{options_.incarnation};
     RunningJobs running_;
     JobKeeper keeper_;
     UnownedJobs unowned_{table(), availability_, running_.jobs(), actions_};

@@ -9,7 +9,6 @@ namespace jetway::router {
 
 namespace {
 
-constexpr base::Duration grant_lifetime = std::chrono::seconds(5);
 constexpr base::Duration unused_grant_lifetime = std::chrono::seconds(3);  // at the caller's router
 // A queue with so many wants takes none from a machine that this router doesn't know yet.
 constexpr std::size_t early_wants_max = 256;
@@ -70,12 +69,41 @@ void WorkerPools::on_notice(const SlotNotice& notice, base::Instant now) {
     pool.too_far.erase(machine->name);
     if (is_too_far) {
         pool.too_far.insert(machine->name);
+    } else if (notice.is_full) {
+        pool.asked.set_full(machine->name, true);
     } else if (notice.jobs == 0) {
         pool.forbidding.insert(machine->name);
     } else {
         pool.forbidding.erase(machine->name);
-        pool.granted.emplace_back(machine->name, now);
+        on_grant(pool, notice, now);
     }
+}
+
+void WorkerPools::on_grant(Pool& pool, const SlotNotice& notice, base::Instant now) {
+    Granted grant{std::string(notice.machine), notice.grant, now};
+    if (const ServiceEntry* service = table().service(pool.key.name);
+        service != nullptr && !pool.asked.empty()) {
+        JobSpread& spread = keeper_.owned().spread_of(service->name);
+        spread.on_grant(grant.machine);
+        grant.other_jobs = spread.on_load(grant.machine, notice.slots, now);
+    }
+    if (!notice.is_repeated) {
+        pool.granted.push_back(std::move(grant));
+    } else if (keeper_.owned().claim_grant(grant.machine, grant.number, now)) {
+        pool.asked.on_grant_used(grant.machine, now);
+    } else if (std::ranges::none_of(pool.granted, [&grant](const Granted& one) {
+                   return one.number == grant.number && one.machine == grant.machine;
+               })) {
+        decline(pool, grant, now);
+        pool.asked.forget(grant.machine);
+    }
+}
+
+// This also ends our want at that machine.
+void WorkerPools::decline(const Pool& pool, const Granted& grant, base::Instant now) {
+    actions_.send_notice(
+        SlotNotice{SlotNotice::decline_code, grant.machine, pool.key.text(), 0, {}, grant.number},
+        now);
 }
 
 void WorkerPools::on_want(const SlotNotice& notice, const PoolKey& key, base::Instant now) {
@@ -100,84 +128,73 @@ void WorkerPools::on_want(const SlotNotice& notice, const PoolKey& key, base::In
         return;
     }
     if (notice.code == SlotNotice::decline_code) {
-        take_grant(machine, key);
+        grants_.take(machine, notice.grant, key);
     }
-    pool_of(key, machine)
-        .wants.set(machine, notice.jobs, notice.code == SlotNotice::urge_code, now, notice.waited);
+    Pool& pool = pool_of(key, machine);
+    if (notice.needs_reply) {
+        pool.awaiting_reply.insert(machine);
+    }
+    pool.wants.set(machine, notice.jobs, notice.code == SlotNotice::urge_code, now, notice.waited);
+}
+
+void WorkerPools::answer_wants(Pool& pool, base::Instant now) {
+    for (const std::string& machine : std::exchange(pool.awaiting_reply, {})) {
+        if (pool.wants.contains(machine)) {
+            actions_.send_notice(SlotNotice{.code = SlotNotice::grant_code,
+                                            .machine = machine,
+                                            .pool = pool.key.text(),
+                                            .is_full = true},
+                                 now);
+        }
+    }
 }
 
 bool WorkerPools::has_granted(std::string_view machine, std::string_view name) const {
-    return std::ranges::any_of(grants_, [&](const Grant& grant) {
+    return std::ranges::any_of(grants_.all(), [&](const Grants::Grant& grant) {
         return grant.machine == machine && grant.name == name;
     });
 }
 
 std::vector<std::string> WorkerPools::reserved_slots() const {
     std::vector<std::string> services;
-    services.reserve(grants_.size());
-    for (const Grant& grant : grants_) {
-        services.push_back(service_of({grant.name}));
+    services.reserve(grants_.all().size());
+    for (const Grants::Grant& grant : grants_.all()) {
+        services.push_back(grant.service);
     }
     return services;
 }
 
-// While a new policy spreads, a job can have another key than its grant.
-bool WorkerPools::take_grant(std::string_view machine, const PoolKey& key, JobId attempt) {
-    constexpr int unfit = 3;
-    const auto rank_of = [&, text = key.text()](const Grant& one) {
-        return one.machine != machine ? unfit
-               : one.attempt != 0     ? (one.attempt == attempt ? 0 : unfit)
-               : one.pool == text     ? 1
-               : one.name == key.name ? 2
-                                      : unfit;
-    };
-    const auto grant = std::ranges::min_element(grants_, {}, std::cref(rank_of));
-    const bool is_found = grant != grants_.end() && rank_of(*grant) != unfit;
-    if (is_found) {
-        grants_.erase(grant);
-    }
-    return is_found;
+GrantNumber WorkerPools::grant_of(const Transit& job) const {
+    const auto attempt = keeper_.attempts().all().find(job.job);
+    return attempt != keeper_.attempts().all().end() ? attempt->second.ticket.grant : 0;
 }
 
-// A slot stays reserved as long as the job's owner asks about that job.
-void WorkerPools::renew_grant(const JobKeeper::Announced& job, base::Instant now) {
-    const base::Instant expires = now + std::max(grant_lifetime, options_.terminal.dead_after);
-    const auto may_be_its_own = [&](const Grant& one) {
-        return one.machine == job.machine && one.attempt == 0 &&
-               (job.service.empty() || service_of({one.name}) == job.service);
-    };
-    if (job.attempt == 0) {
-        for (Grant& grant : grants_) {
-            grant.expires = may_be_its_own(grant) ? expires : grant.expires;
+// The caller knows best which of its own grants it will use.
+JobSpread::Slots WorkerPools::slots_here(const PoolWorkers& workers,
+                                         std::string_view caller) const {
+    const ServiceEntry& service = *workers.service();
+    auto taken = static_cast<std::size_t>(
+        std::ranges::count_if(grants_.all(), [&](const Grants::Grant& one) {
+            return one.machine != caller && one.service == service.name;
+        }));
+    std::uint32_t all = 0;
+    for (const Offer* offer : workers.offers()) {
+        if (offer->here != 0) {
+            taken += running_.jobs().running(offer->here, service.name);
+            all += offer->slots;
         }
-        return;
     }
-    auto grant = std::ranges::find_if(grants_, [&](const Grant& one) {
-        return one.machine == job.machine && one.attempt == job.attempt;
-    });
-    if (grant == grants_.end() && job.is_coming &&
-        !keeper_.attempts().all().contains(job.attempt)) {
-        grant = std::ranges::find_if(grants_, may_be_its_own);
-    }
-    if (grant != grants_.end() && job.is_coming) {
-        grant->attempt = job.attempt;
-        grant->expires = expires;
-    } else if (grant != grants_.end()) {
-        grants_.erase(grant);
-    }
+    return {static_cast<std::uint32_t>(taken), all};
 }
 
 void WorkerPools::expire_grants(base::Instant now) {
-    std::erase_if(grants_, [&](const Grant& grant) {
-        const MachineEntry* machine = table().machine(grant.machine);
+    for (const Grants::Grant& grant : grants_.expire(table(), now)) {
         // A frozen caller must not block the slot again.
-        if (const auto pool = pools_.find(grant.pool);
-            grant.expires <= now && pool != pools_.end()) {
+        if (const auto pool = pools_.find(grant.pool); pool != pools_.end()) {
             pool->second.wants.erase(grant.machine);
         }
-        return grant.expires <= now || machine == nullptr || !machine->reachable();
-    });
-    for (const Grant& grant : grants_) {
+    }
+    for (const Grants::Grant& grant : grants_.all()) {
         wake_at(grant.expires);
     }
 }
@@ -202,10 +219,7 @@ std::optional<std::size_t> WorkerPools::job_for(const Pool& pool,
         return std::nullopt;
     }
     return choose_job(pool.unbound, machine, *pool.workers, keeper_.owned(), options_,
-                      [&pool](const std::string& name) {
-                          return pool.forbidding.contains(name) || pool.too_far.contains(name) ||
-                                 pool.without_tunnel.contains(name);
-                      });
+                      [&pool](const std::string& name) { return pool.is_closed(name); });
 }
 
 // No job is bound to a machine that it can't reach, while another machine may be reachable.
@@ -263,9 +277,10 @@ std::vector<const Offer*> WorkerPools::free_slots(const PoolWorkers& workers, st
         std::size_t taken = running_.jobs().running(offer.here, service.name);
         std::size_t most = taken + leftover_batch;
         if (workers.is_pool()) {
-            taken += static_cast<std::size_t>(std::ranges::count_if(grants_, [&](const Grant& one) {
-                return one.worker == offer.here && table().service(one.name) == &service;
-            }));
+            taken += static_cast<std::size_t>(
+                std::ranges::count_if(grants_.all(), [&](const Grants::Grant& one) {
+                    return one.worker == offer.here && one.service == service.name;
+                }));
             const std::uint32_t limit = service.policy->breaker.requests;
             const bool has_trial = service.balancing->breakers_here.state(offer.here, now) ==
                                    services::Breakers::State::half_open;
@@ -291,35 +306,106 @@ std::vector<const Offer*> WorkerPools::free_slots(const PoolWorkers& workers, st
     return free;
 }
 
-void WorkerPools::use_grants(Pool& pool, const PoolWorkers& workers, base::Instant now) {
-    const std::vector<const MachineEntry*>& machines = workers.machines();
-    for (const auto& [granter, since] : std::exchange(pool.granted, {})) {
-        const auto machine = std::ranges::find(machines, table().machine(granter));
-        const std::optional<std::size_t> job =
-            machine != machines.end() ? job_for(pool, **machine) : std::nullopt;
-        const JobOutlet::Path path = job ? path_for(pool, **machine, now) : JobOutlet::Path::failed;
-        if (const Refused why =
-                job && (*machine)->is_confined
-                    ? why_no_hairpin(options_, pool.unbound.entries()[*job].view(), granter)
-                    : std::nullopt) {
-            refuse_all({pool.unbound.take_at(*job)}, Refusal::forbidden, *why, now);
-            pool.granted.emplace_back(granter, since);
-            wake_at(now);
-        } else if (job && path == JobOutlet::Path::ready) {
-            send(pool.unbound.take_at(*job), workers, **machine, nullptr, now);
-            pool.asked.on_grant_used(granter, now);
-        } else if (path == JobOutlet::Path::opening && now - since < unused_grant_lifetime) {
-            pool.granted.emplace_back(granter, since);
-            wake_at(now + 2 * JobPeers::room_check_interval);
-        } else {
-            // If the machine were asked again at once, it would grant the slot again in vain.
-            actions_.send_notice(SlotNotice{SlotNotice::decline_code, granter, pool.key.text(), 0},
-                                 now);
-            if (!job) {
-                pool.declined.insert(granter);
-            }
+// Returns nullptr if the job takes the first slot that it can get.
+JobSpread* WorkerPools::spread_for(const Pool& pool, std::size_t job, base::Instant now) {
+    const PoolWorkers& workers = *pool.workers;
+    if (workers.machines().size() < 2 || !workers.is_pool() ||
+        now - pool.unbound.entries()[job].since >= JobSpread::job_wait_max) {
+        return nullptr;
+    }
+    JobSpread& spread = keeper_.owned().spread_of(workers.service()->name);
+    return spread.is_on(now) ? &spread : nullptr;
+}
+
+// True if the job shall not take a free slot of this machine yet.
+bool WorkerPools::awaits_idler_machine(Pool& pool, const MachineEntry& machine, std::size_t job,
+                                       base::Instant now) {
+    JobSpread* spread = spread_for(pool, job, now);
+    if (spread == nullptr) {
+        return false;
+    }
+    const PoolWorkers& workers = *pool.workers;
+    const bool counts_self = !workers.service()->policy->prefers_own_machine;
+    if (counts_self) {
+        spread->on_load(options_.machine, slots_here(workers, options_.machine), now);
+    }
+    const double load = machine.self && !counts_self ? 0 : spread->load_of(machine.name, now);
+    if (load <= 0 || load >= pool.held_load) {
+        return load > 0;
+    }
+    const auto may_have_slot = [&pool](const std::string& name) {
+        return !pool.is_closed(name) && !pool.declined.contains(name) &&
+               (!pool.asked.is_full(name) ||
+                std::ranges::count(pool.granted, name, &Granted::machine) > 0);
+    };
+    std::vector<JobSpread::Candidate> others;
+    for (const MachineEntry* other : workers.machines()) {
+        if (other != &machine && workers.has_good_worker(*other) &&
+            (other->self ? counts_self : may_have_slot(other->name))) {
+            others.push_back({other->name, other->self || pool.asked.has_asked(other->name)});
         }
     }
+    const base::Instant until = spread->wait_until(
+        machine.name, others, {pool.unbound.size(), pool.unbound.entries()[job].since}, now);
+    if (until > now) {
+        pool.held_load = load;
+        wake_at(until);
+    }
+    return until > now;
+}
+
+// Sends a job, or declines the grant. Returns false if the grant is kept for a later turn.
+bool WorkerPools::use_grant(Pool& pool, const Granted& grant, base::Instant now) {
+    const PoolWorkers& workers = *pool.workers;
+    const auto found = std::ranges::find(workers.machines(), table().machine(grant.machine));
+    const std::optional<std::size_t> job =
+        found != workers.machines().end() ? job_for(pool, **found) : std::nullopt;
+    if (!job) {
+        // If the machine were asked again at once, it would grant the slot again in vain.
+        pool.declined.insert(grant.machine);
+        decline(pool, grant, now);
+        return true;
+    }
+    const MachineEntry& machine = **found;
+    const JobOutlet::Path path = path_for(pool, machine, now);
+    if (const Refused why =
+            machine.is_confined
+                ? why_no_hairpin(options_, pool.unbound.entries()[*job].view(), machine.name)
+                : std::nullopt) {
+        refuse_all({pool.unbound.take_at(*job)}, Refusal::forbidden, *why, now);
+        wake_at(now);
+        return false;
+    }
+    if (path == JobOutlet::Path::opening && now - grant.since < unused_grant_lifetime) {
+        wake_at(now + 2 * JobPeers::room_check_interval);
+        return false;
+    }
+    if (path != JobOutlet::Path::ready) {
+        decline(pool, grant, now);
+    } else if (!awaits_idler_machine(pool, machine, *job, now)) {
+        send(pool.unbound.take_at(*job), workers, machine, nullptr, now, grant.number);
+        pool.asked.on_grant_used(machine.name, now);
+    } else if (now - grant.since < JobSpread::job_wait_max) {
+        return false;
+    } else {  // another caller may want the slot
+        decline(pool, grant, now);
+        pool.asked.forget(machine.name);
+    }
+    return true;
+}
+
+void WorkerPools::use_grants(Pool& pool, const PoolWorkers& workers, base::Instant now) {
+    const std::vector<const MachineEntry*>& machines = workers.machines();
+    std::vector<Granted> kept;
+    // Callers that ask at the same moment see all machines equally busy, and begin at different ones.
+    for (std::size_t i = 0; i < pool.granted.size(); ++i) {
+        const Granted& grant =
+            pool.granted[(i + pool.granted.front().other_jobs) % pool.granted.size()];
+        if (!use_grant(pool, grant, now)) {
+            kept.push_back(grant);
+        }
+    }
+    pool.granted = std::move(kept);
     std::erase_if(pool.declined, [&](const std::string& name) {
         const MachineEntry* machine = table().machine(name);
         const bool is_over =
@@ -383,8 +469,12 @@ void WorkerPools::run_bound(Pool& pool, const PoolWorkers& workers, base::Instan
 }
 
 void WorkerPools::fill_slots(Pool& pool, const PoolWorkers& workers, base::Instant now) {
-    pool.wants.set(options_.machine, job_for(pool, table().self()) ? pool.unbound.size() : 0, false,
-                   now, wait_to_announce(pool.unbound, workers, now));
+    const auto own_job = [&] {
+        const std::optional<std::size_t> job = job_for(pool, table().self());
+        return job && !awaits_idler_machine(pool, table().self(), *job, now) ? job : std::nullopt;
+    };
+    pool.wants.set(options_.machine, own_job() ? pool.unbound.size() : 0, false, now,
+                   wait_to_announce(pool.unbound, workers, now));
     pool.wants.expire(table(), now);
     wake_at(pool.wants.next_deadline());
     const std::vector<const Offer*> slots = free_slots(workers, pool.wants.jobs(), now);
@@ -403,7 +493,7 @@ void WorkerPools::fill_slots(Pool& pool, const PoolWorkers& workers, base::Insta
         const Offer* worker = *slot++;
         pool.served = ++slots_given_;
         if (machine == options_.machine) {
-            const std::optional<std::size_t> job = job_for(pool, table().self());
+            const std::optional<std::size_t> job = own_job();
             has_news_ = has_news_ || !job;  // another machine may want the slot
             if (job && takes_now(*worker, pool.unbound.entries()[*job], now)) {
                 send(pool.unbound.take_at(*job), workers, table().self(), worker, now);
@@ -411,12 +501,18 @@ void WorkerPools::fill_slots(Pool& pool, const PoolWorkers& workers, base::Insta
             continue;
         }
         const std::string text = pool.key.text();
+        SlotNotice notice{SlotNotice::grant_code, machine, text, 1};
         // Under another policy, a job arrives without giving its grant back.
         if (workers.is_pool()) {
-            grants_.push_back({machine, text, pool.key.name, worker->here, now + grant_lifetime});
-            wake_at(grants_.back().expires);
+            const Grants::Grant& grant =
+                grants_.add({machine, text, pool.key.name, workers.service()->name, worker->here,
+                             now + Grants::lifetime});
+            notice.grant = grant.number;
+            notice.is_repeated = grant.is_repeated;
+            notice.slots = slots_here(workers, machine);
+            wake_at(grant.expires);
         }
-        actions_.send_notice(SlotNotice{SlotNotice::grant_code, machine, text, 1}, now);
+        actions_.send_notice(notice, now);
     }
 }
 
@@ -437,7 +533,14 @@ void WorkerPools::ask(Pool& pool, const PoolWorkers& workers, base::Instant now)
          is_stopping_ ? pool.asked.withdraw() : pool.asked.turn(workers.machines(), jobs, now)) {
         const std::string_view code =
             want.is_urgent ? SlotNotice::urge_code : SlotNotice::want_code;
-        actions_.send_notice(SlotNotice{code, want.machine, pool.key.text(), want.jobs, waited},
+        const bool needs_reply = want.jobs > 0 && spread_for(pool, 0, now) != nullptr;
+        pool.asked.set_full(want.machine, !needs_reply);
+        actions_.send_notice(SlotNotice{.code = code,
+                                        .machine = want.machine,
+                                        .pool = pool.key.text(),
+                                        .jobs = want.jobs,
+                                        .waited = waited,
+                                        .needs_reply = needs_reply},
                              now);
     }
     wake_at(pool.asked.next_deadline());

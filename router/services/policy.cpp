@@ -61,13 +61,17 @@ std::string newer_options(const Policy& policy, std::string_view before, std::st
     if (policy.job_memory > 0) {
         add("job_memory", base::format_size(policy.job_memory));
     }
+    if (!policy.prefers_own_machine) {
+        add("spread", "all");
+    }
     return text;
 }
 
 std::string with_unwrapped_options(std::string_view text) {
     std::string plain(text);
     for (const char* option :
-         {"outage_timeout=", "wait=", "lost_after=", "reruns=", "run_timeout=", "job_memory="}) {
+         {"outage_timeout=", "wait=", "lost_after=", "reruns=", "run_timeout=", "job_memory=",
+          "spread="}) {
         const std::size_t begin = plain.find(std::string(wrapper_begin) + option);
         if (const std::size_t end = plain.find(wrapper_end, begin); end != std::string::npos) {
             plain.erase(end, wrapper_end.size());
@@ -83,8 +87,8 @@ base::Error bad(std::string_view text) {
         "a policy is round-robin, least-conn, random, weighted, nearest, fastest, pool, or sticky "
         "with uname, "
         "source, header:NAME or cookie:NAME, then split=…, rules=…, breaker=…, retry=…, "
-        "timeout=…, outage_timeout=…, wait=…, lost_after=…, reruns=…, run_timeout=…, job_memory=… "
-        "or "
+        "timeout=…, outage_timeout=…, wait=…, lost_after=…, reruns=…, run_timeout=…, job_memory=…, "
+        "spread=… or "
         "domain=…, not " +
             base::in_quotes(text)};
 }
@@ -201,6 +205,7 @@ std::string Policy::wire_text() const {
     Policy rest = *this;
     rest.outage_timeout = rest.wait = rest.lost_after = rest.run_timeout = {};
     rest.job_memory = rest.reruns = 0;
+    rest.prefers_own_machine = true;
     const std::size_t options_at = Policy{.kind = kind, .key = key, .header = header}.text().size();
     return rest.text().insert(options_at, newer_options(*this, wrapper_begin, wrapper_end));
 }
@@ -208,7 +213,7 @@ std::string Policy::wire_text() const {
 Result<void> Policy::set(std::string_view option, std::string_view value) {
     if (kind != Kind::pool && !value.empty() &&
         (option == "wait" || option == "lost_after" || option == "reruns" ||
-         option == "run_timeout" || option == "job_memory")) {
+         option == "run_timeout" || option == "job_memory" || option == "spread")) {
         return base::Error{"EINVAL", base::in_quotes(option) + " needs the policy `pool`, not " +
                                          base::in_quotes(names[static_cast<std::size_t>(kind)])};
     }
@@ -270,6 +275,12 @@ Result<void> Policy::set(std::string_view option, std::string_view value) {
                     base::in_quotes(value)};
         }
         job_memory = value.empty() ? 0 : *size;
+    } else if (option == "spread") {
+        if (!value.empty() && value != "all" && value != "remote") {
+            return base::Error{"EINVAL",
+                               "`spread` is `remote` or `all`, not " + base::in_quotes(value)};
+        }
+        prefers_own_machine = value != "all";
     } else if (option == "domain") {
         if (!value.empty() && !is_domain(value)) {
             return base::Error{"EINVAL",
@@ -302,6 +313,7 @@ Result<Policy> parse_policy(std::string_view text, Policy otherwise) {
         if (otherwise.kind != Policy::Kind::pool) {
             otherwise.wait = otherwise.lost_after = otherwise.run_timeout = {};
             otherwise.job_memory = otherwise.reruns = 0;
+            otherwise.prefers_own_machine = true;
         }
         if (otherwise.kind == Policy::Kind::sticky && !read_key(next_part(rest, " "), otherwise)) {
             return bad(text);

@@ -26,7 +26,6 @@ enum class Exemption : std::uint8_t {
     corrupted_bytes,
     server_ill,
     worker_crashes,
-    overdue_job,
 };
 
 struct ExemptionRule {
@@ -36,7 +35,7 @@ struct ExemptionRule {
 };
 
 // clang-format off
-inline constexpr std::array<ExemptionRule, 17> exemption_rules = {{
+inline constexpr std::array<ExemptionRule, 16> exemption_rules = {{
     {"mesh-starts", false, "A call, or an attempt at a direct link, can fail until the machines have found each other."},
     {"outage", false, "A call can fail while a fault breaks its path, or ends its instance."},
     {"outage-hides-error", false, "An error or an answer is lost if no route leads back. The caller's timeout ends the call."},
@@ -53,7 +52,6 @@ inline constexpr std::array<ExemptionRule, 17> exemption_rules = {{
     {"corrupted-bytes", false, "A router can't notice changed bits on a link without TLS. Only bounds and recovery are checked."},
     {"server-ill", false, "A connection fails if no server is well, or if the retries around an ill one are used up."},
     {"worker-crashes", false, "A job without reruns left fails if its worker crashes or exceeds run_timeout."},
-    {"overdue-job", true, "A slot stays idle while another job for its machine is overdue, since grants have no numbers."},
 }};
 // clang-format on
 

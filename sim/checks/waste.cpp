@@ -35,22 +35,6 @@ bool was_just_sent_a_job(const World& world, HostId worker) {
     return false;
 }
 
-// The caller then declines the worker's grants, because one may be for the slot of the overdue job.
-bool awaits_overdue_job(const World& world, HostId worker) {
-    for (HostId host = 0; host < world.hosts(); ++host) {
-        if (!world.runs(host)) {
-            continue;
-        }
-        const router::Router& caller = *world.host(host).router;
-        const router::MachineEntry* machine =
-            caller.forwarder().table().machine(world.host(worker).name);
-        if (machine != nullptr && caller.calls().jobs().owned().has_overdue_transfer(*machine)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 // Such a worker waits for its next trial job.
 bool has_failing_worker(const router::Router& router) {
     const router::ServiceEntry* pool = router.forwarder().table().service(service_name::pool);
@@ -144,10 +128,8 @@ void WasteWatch::look(const std::map<HostId, Workers>& workers, std::size_t wait
         note(here.jobs + coming > here.slots, name + " is given more jobs than it has slots");
         // On a full line, a grant takes seconds, so one slot or another is always free.
         const bool is_idle = here.jobs + coming < here.slots && queued > 0 && has_room;
-        const bool is_served = is_idle && stage_.plan.has_thin_lines &&
-                               (was_just_sent_a_job(world, host) ||
-                                (has_progress() && awaits_overdue_job(world, host) &&
-                                 stage_.judge.grants(Exemption::overdue_job)));
+        const bool is_served =
+            is_idle && stage_.plan.has_thin_lines && was_just_sent_a_job(world, host);
         note(is_idle && !is_served, "a slot of " + name + " is idle while jobs wait");
         note(shown[host].busy != here.jobs, "`pools` miscounts the jobs of " + name);
     }

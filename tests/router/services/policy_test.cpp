@@ -82,6 +82,9 @@ TEST_SUITE("balance.policy") {
         const Policy policy = *parse_policy("pool job_memory=2GiB run_timeout=30m");
         CHECK(policy.text() == "pool run_timeout=30m job_memory=2GiB");
         CHECK(parse_policy("run_timeout= job_memory=", policy)->text() == "pool");
+        CHECK(parse_policy(parse_policy("pool spread=all")->wire_text())->text() ==
+              "pool spread=all");
+        CHECK_FALSE(parse_policy("pool spread=yes"));
         for (const char* wrong : {"pool run_timeout=5", "pool job_memory=1kB", "pool job_memory=x",
                                   "nearest run_timeout=5s", "nearest job_memory=1GB"}) {
             CHECK_FALSE(parse_policy(wrong));

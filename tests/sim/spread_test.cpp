@@ -1,0 +1,126 @@
+// Below full load, a pool's jobs spread over its machines: docs/calls.md, "How jobs are queued".
+#include <doctest/doctest.h>
+
+#include <map>
+
+#include "sim/world/program.h"
+#include "tests/sim/scenario.h"
+
+namespace jetway::sim {
+namespace spread_test {
+
+using namespace std::chrono_literals;
+using Shares = std::vector<int>;
+
+// Machines 1 to 3 are 5, 25 and 80 ms from the hub, and have the workers. Machines 4 to 6 call.
+struct FarFarm : Scenario {
+    static Topology star() {
+        Topology topology = linked(7, {{1, 0}, {2, 0}, {3, 0}, {4, 0}, {5, 0}, {6, 0}});
+        topology.links[0].latency = 5ms;
+        topology.links[1].latency = 25ms;
+        topology.links[2].latency = 80ms;
+        return topology;
+    }
+
+    explicit FarFarm(const Shares& slots = {16, 16, 16}, const std::string& policy = "pool")
+        : Scenario(star()) {
+        pass(10s);
+        world.ask(0, {.name = "policy", .texts = {{"service", "render"}, {"policy", policy}}});
+        for (HostId host = 0; host < world.hosts(); ++host) {
+            Program::Events events{.on_finished = [](auto&&...) {},
+                                   .on_cancelled = [](auto&&...) {},
+                                   .on_refused = [](auto&&...) {}};
+            events.on_job = [this, host](const Program::Job&) {
+                ++shares.at(host - 1);
+                ++begun;
+                return job_time;
+            };
+            Program& program =
+                programs.try_emplace(host, world, host, host + 1, events).first->second;
+            if (host >= 1 && host <= 3) {
+                program.serve("render", slots[host - 1]);
+            }
+        }
+        pass(5s);
+    }
+
+    void submit(
+        HostId caller = 4, const std::function<void()>& then = [] {}) {
+        programs.at(caller).request({.destination = "render", .number = ++submitted},
+                                    [then](const base::Error&) { then(); });
+    }
+    // Each job follows the answer to the one before.
+    void repeat() {
+        submit(4, [this] { repeat(); });
+    }
+    bool all_begin_within(base::Duration time) {
+        return reaches([this] { return begun == submitted; }, time);
+    }
+
+    base::Duration job_time = 100s;
+    Shares shares{0, 0, 0};
+    std::uint64_t submitted = 0;
+    std::uint64_t begun = 0;
+    std::map<HostId, Program> programs;
+};
+
+TEST_SUITE("sim.spread") {
+    TEST_CASE("long jobs spread evenly, however fast they come, also from several callers") {
+        for (const HostId callers : {1U, 3U}) {
+            for (const int interval : {0, 3, 20, 100, 400, 1'500}) {
+                FarFarm farm;
+                for (HostId job = 0; job < 12; ++job) {
+                    farm.submit(4 + job % callers);
+                    farm.pass(interval * 1ms);
+                }
+                INFO(callers, " callers, every ", interval, " ms");
+                CHECK(farm.all_begin_within(1s));
+                CHECK(std::ranges::max(farm.shares) <= (callers == 1 ? 4 : 5));
+            }
+        }
+    }
+
+    TEST_CASE("a machine's share follows its slots") {
+        FarFarm farm({4, 8, 12});
+        for (int job = 0; job < 12; ++job) {
+            farm.submit();
+        }
+        farm.pass(2s);
+        CHECK(farm.shares == Shares{2, 4, 6});
+    }
+
+    TEST_CASE("the caller's own machine fills first, unless the pool has spread=all") {
+        for (const bool is_all : {false, true}) {
+            FarFarm farm({16, 16, 16}, is_all ? "pool spread=all" : "pool");
+            for (int job = 0; job < 12; ++job) {
+                farm.submit(1);
+            }
+            farm.pass(2s);
+            CHECK(farm.shares == (is_all ? Shares{4, 4, 4} : Shares{12, 0, 0}));
+        }
+    }
+
+    TEST_CASE("a lone job waits for no machine, and a silent one delays one further job") {
+        FarFarm farm;
+        farm.world.pause(2, 1min);
+        farm.world.pause(3, 1min);
+        for (const auto limit : {25ms, 550ms, 25ms, 25ms}) {
+            farm.submit();
+            CHECK(farm.all_begin_within(limit));
+        }
+    }
+
+    TEST_CASE("short jobs keep their rate") {
+        FarFarm farm;
+        farm.job_time = 1ms;
+        for (int thread = 0; thread < 4; ++thread) {
+            farm.repeat();
+        }
+        farm.pass(10s);
+        constexpr std::uint64_t with_first_free_slot = 795;
+        CHECK(farm.begun > with_first_free_slot * 9 / 10);
+    }
+}
+
+}  // namespace spread_test
+}  // namespace jetway::sim
