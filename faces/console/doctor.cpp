@@ -10,13 +10,13 @@
 #include "faces/console/doctor_events.h"
 #include "faces/console/doctor_fleet.h"
 #include "faces/console/doctor_mesh.h"
+#include "faces/console/doctor_servers.h"
 #include "faces/console/fields.h"
 #include "faces/console/revocation_count.h"
 #include "faces/console/text.h"
 #include "faces/console/topic_views.h"
 #include "faces/console/views.h"
 #include "protocols/enrollment/ephemeral.h"
-#include "router/services/slots.h"
 
 namespace jetway::console {
 
@@ -66,6 +66,7 @@ public:
         }
         find_missing_members(routers_, found_);
         find_mesh_config_faults(routers_, found_);
+        find_server_mistakes(routers_, found_);
         find_pool_troubles(routers_, found_);
         find_issuer_risks(routers_, found_);
         find_single_relays(routers_, found_);
@@ -291,24 +292,13 @@ private:
             const std::string name = text_at(row, "name");
             const std::string health = text_at(row, "health");
             const bool elsewhere = up_elsewhere(router, name);
-            const bool has_slots =
-                joined_at(row, "capabilities").find(services::slots_prefix) != std::string::npos;
-            const bool is_queued =
-                has_slots &&
-                std::ranges::any_of(list_at(router.pools, "pools"), [&name](const Json& pool) {
-                    return text_at(pool, "name") == name;
-                });
+            const bool is_queued = has_slots(row) && lists_pool(router, name);
             const Severity severity = elsewhere || is_queued ? Severity::warning : Severity::error;
             const std::string others = elsewhere ? "; another instance is up"
                                        : is_queued
                                            ? "; requests for it wait in its pool"
                                            : "; requests for it are refused with `no-instance`";
             const std::string look = "jetway explain " + name + "@" + router.machine;
-            if (has_slots && !is_queued && router.pools.contains("pools")) {
-                add(Severity::warning, router.machine,
-                    "the slots of " + name + " have no effect, because it is no pool",
-                    "jetway policy " + name + " pool wait=10m");
-            }
             if (health == "detached") {
                 add(severity, router.machine,
                     "service " + name +

@@ -30,8 +30,10 @@ struct RouterAnswers {
     // Both are about the whole mesh, and only of the router that `doctor` is connected to.
     envelope::Json policies{};
     VersionsUp versions_up{};
-    envelope::Json pools{};   // only if the mesh has a pool
+    envelope::Json pools{};   // only if the mesh has a pool, or slots
     envelope::Json topics{};  // only if its status shows trouble with topics
+    // The rows of `services` for each service in the mesh that has a server with slots. Only one router has them.
+    envelope::Json with_slots{};
 };
 
 struct Finding {

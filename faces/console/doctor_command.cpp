@@ -10,6 +10,7 @@
 #include "faces/console/doctor.h"
 #include "faces/console/doctor_fleet.h"
 #include "faces/console/doctor_mesh.h"
+#include "faces/console/doctor_servers.h"
 #include "faces/console/fields.h"
 #include "faces/console/table.h"
 #include "faces/console/text.h"
@@ -114,8 +115,8 @@ void add_older_events(RouterAnswers& router, const Json& answer) {
 }
 
 // Each answer to `services` lists the whole fleet, so a healthy ephemeral member is spared it.
-bool is_worth_asking(Json RouterAnswers::*question, const Json& machine) {
-    if (question == &RouterAnswers::services && flag_at(machine, "ephemeral")) {
+bool is_worth_asking(Json RouterAnswers::*question, const Json& machine, bool asks_all) {
+    if (question == &RouterAnswers::services && asks_all && flag_at(machine, "ephemeral")) {
         return std::ranges::any_of(list_at(machine, "services"), [](const Json& service) {
             return text_at(service, "health") != "up";
         });
@@ -172,6 +173,9 @@ private:
         router.*field = answer;
         if (field == &RouterAnswers::services) {
             router.versions_up = router.machine == home ? versions_up_in(answer) : VersionsUp();
+            if (router.machine == home || router.machine == only_) {
+                router.with_slots = services_with_slots(answer);
+            }
             keep_own_services(router);
         } else if (field == &RouterAnswers::events && lacks_recent_events(answer)) {
             waiting_.push_back({asked.router, asked.question, true});
@@ -194,7 +198,7 @@ private:
             router.member = flag_at(graph, "keepsMembers") ? row : Json();
             const bool is_home = machine == text_at(graph, "machineId");
             for (std::size_t i = 0; router.reachable && i < pools_question; ++i) {
-                if (is_home || is_worth_asking(questions[i].second, row)) {
+                if (is_home || is_worth_asking(questions[i].second, row, only_.empty())) {
                     waiting_.push_back({routers_.size(), i});
                 }
             }
@@ -250,7 +254,13 @@ private:
 
     bool may_have_pools(const std::string& home) const {
         const auto router = std::ranges::find(routers_, home, &RouterAnswers::machine);
-        return router != routers_.end() &&
+        if (router == routers_.end()) {  // only another machine is asked
+            return std::ranges::any_of(
+                       list_at(routers_.front().services, "services"),
+                       [](const Json& row) { return !text_at(row, "address").empty(); }) ||
+                   !routers_.front().with_slots.empty();
+        }
+        return !router->with_slots.empty() ||
                std::ranges::any_of(list_at(router->policies, "services"), [](const Json& row) {
                    return text_at(row, "policy").starts_with("pool");
                });
