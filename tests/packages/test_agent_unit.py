@@ -6,6 +6,9 @@ from tests.fixtures.systems.system import System, jetway_packages, libraries_of,
 
 WORKER = "#!/bin/sh\njetway serve render --raw --jobs 2 --exec 'echo begun >&2; sleep 1; head -c 15000000 /dev/zero'\n"
 CALLER = "until [ -e /run/enough ]; do jetway request render x --raw --timeout 5m | wc -c >>/run/sizes; done"
+GPU_USER = """id && : <>/dev/gpu-render <>/dev/gpu-video && cp /bin/echo ~/program &&
+exec jetway serve probe --exec '~/program works'
+"""
 
 
 class AgentUnit(unittest.TestCase):
@@ -15,11 +18,25 @@ class AgentUnit(unittest.TestCase):
         except AssertionError as error:
             raise AssertionError(f"{error}\n{self.system.shell('journalctl --lines 40')}") from None
 
-    def test_every_job_is_answered_while_the_unit_restarts(self):
+    def setUp(self):
         package = router_package(jetway_packages())
         system = self.system = System("systemd", "iproute2", *libraries_of(package), name="hub")
         self.addCleanup(system.close)
+        system.shell("sed -i '/^render:/d; /^video:/d' /etc/group /etc/gshadow")
         system.run("dpkg", "--install", *system.copy(package))
+
+    def test_the_command_opens_the_devices_of_a_gpu_and_runs_a_program_from_its_home(self):
+        system = self.system
+        for group in "render", "video":  # each one is a /dev/null with the permissions of a GPU
+            system.shell(f"mknod --mode 660 /dev/gpu-{group} c 1 3; chgrp {group} /dev/gpu-{group}")
+        system.write("/opt/start.sh", GPU_USER)
+        token = system.shell("jetway init --address 127.0.0.1:9001; jetway invite 'w-*' --ephemeral").split()[-1]
+        system.write("/etc/jetway/agent.env", f"JETWAY_JOIN_TOKEN={token}\nJETWAY_AGENT_ARGS=-- sh /opt/start.sh\n")
+        system.shell("systemctl start jetway-agent")
+        self.wait_for("jetway request probe x | grep works")
+
+    def test_every_job_is_answered_while_the_unit_restarts(self):
+        system = self.system
         system.write("/opt/start.sh", WORKER)
         token = system.shell("""tc qdisc add dev lo root tbf rate 50mbit burst 256k latency 100ms
                                 jetway init --address 127.0.0.1:9001; jetway policy render pool wait=5m
