@@ -45,7 +45,35 @@ void ProxiedStream::on_read(base::ByteView bytes, const std::shared_ptr<base::By
     }
 }
 
+void ProxiedStream::follow_response(const std::vector<io::WriteChunk>& chunks) {
+    if (!response_ && !session_->is_answered()) {
+        response_ = std::make_unique<http::ResponseReader>(session_->method(), SIZE_MAX);
+    }
+    for (auto chunk = chunks.begin(); response_ && chunk != chunks.end(); ++chunk) {
+        response_->feed(chunk->view());
+        response_->take_body();
+        if (response_->done() ||
+            (response_->has_head() && response_->head().count("transfer-encoding") == 0)) {
+            response_.reset();
+        }
+    }
+}
+
+// After our `Connection: close`, Node's fetch takes any end for that of a chunked body, even a reset.
+// It does notice invalid framing. Inside a chunk, the mark would be data, so it isn't sent there.
+void ProxiedStream::mark_if_truncated() {
+    const std::unique_ptr<http::ResponseReader> response = std::move(response_);
+    if (response && !session_->is_tunnel() && !below_->busy()) {
+        const base::Bytes mark{'!'};
+        response->feed(mark);
+        if (response->error()) {
+            below_->write({{.own = mark, .shared = {}}});
+        }
+    }
+}
+
 std::size_t ProxiedStream::write(std::vector<io::WriteChunk>&& chunks) {
+    follow_response(chunks);
     if (session_->is_answered() || !is_open()) {
         return below_->write(std::move(chunks));
     }
@@ -63,6 +91,7 @@ void ProxiedStream::end_writing() {
         return fail({"bad-response",
                      session_->target()->host + " has closed the connection without a response"});
     }
+    mark_if_truncated();
     below_->end_writing();
 }
 
@@ -73,6 +102,7 @@ void ProxiedStream::reset(const base::Error& why) {
 
 void ProxiedStream::refuse(const base::Error& why, bool is_logged) {
     if (session_->is_answered() || !is_open()) {
+        mark_if_truncated();
         return below_->reset(why);
     }
     on_refused_(why, is_logged);
@@ -80,7 +110,13 @@ void ProxiedStream::refuse(const base::Error& why, bool is_logged) {
 }
 
 void ProxiedStream::reset_after(base::ByteView last_words, const base::Error& why) {
-    session_->is_answered() ? below_->reset_after(last_words, why) : reset(why);
+    if (!session_->is_answered()) {
+        return reset(why);
+    }
+    if (last_words.empty()) {
+        mark_if_truncated();
+    }
+    below_->reset_after(last_words, why);
 }
 
 void ProxiedStream::fail(const base::Error& why) {

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "protocols/http/client.h"
 #include "protocols/http/proxy_session.h"
 #include "runtime/io/loop/timer.h"
 #include "runtime/io/sockets/stream.h"
@@ -58,10 +59,13 @@ private:
     void on_closed(const base::Error& why) override { handler()->on_closed(why); }
     void refuse(const base::Error& why, bool is_logged);
     void fail(const base::Error& why);
+    void follow_response(const std::vector<io::WriteChunk>& chunks);
+    void mark_if_truncated();
 
     io::Loop& loop_;
     std::unique_ptr<io::Stream> below_;
     std::unique_ptr<http::ProxySession> session_;
+    std::unique_ptr<http::ResponseReader> response_;  // while it may be an unfinished chunked one
     OnRefused on_refused_;
     base::Error failure_{};
     io::Timer failure_timer_;  // the handler may be the caller, so it is told in a later turn
