@@ -15,7 +15,8 @@ from jobs import HERE, HOUR, ROOT, Job, in_background
 from tiers import Tier
 
 # The time limit of each test in these folders, in seconds. They compile, install or start containers.
-LIMITS = {"tests/clients": 600, "tests/go": 600, "tests/cluster": 900, "tests/kubernetes": 900, "tests/packages": HOUR}
+LIMITS = {"tests/clients": 600, "tests/go": 600, "tests/cluster": 900, "tests/kubernetes": 900, "tests/packages": HOUR,
+          "tests/model_servers": 1500}
 # Each of these fills two cores.
 ALONE = {
     "tests/attacks/test_all_at_once.py",
@@ -157,7 +158,7 @@ def mixed_mesh(*releases: str) -> Iterator[Job]:
              ("tests/compat", "test_files_at_limits.py")]
     if "cf4f0be4" in releases:
         files += [("tests/compat", "test_mixed_backlog.py"), ("tests/compat", "test_mixed_topics.py"),
-                  ("tests/compat", "test_mixed_direct.py")]
+                  ("tests/compat", "test_mixed_direct.py"), ("tests/compat", "test_mixed_pools.py")]
     if "faf240de" in releases:
         files += [("tests/compat", "test_mixed_confinement.py"), ("tests/compat", "test_mixed_standby.py")]
     if "ef14ef45" in releases:
@@ -261,6 +262,7 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
         "qemu": Part(qemu, optimized, Tier.ALL),
         "cluster": Part(one(python_job("tests/cluster")), optimized, Tier.ALL),  # the files share a Docker engine
         "kubernetes": Part(one(python_job("tests/kubernetes")), builds.STATIC, Tier.ALL),
+        "model-servers": Part(one(python_job("tests/model_servers")), optimized, Tier.ALL, setup="--test"),
         "packages": Part(one(python_job("tests/packages")), [*builds.STATIC, last, *older[:3]], Tier.ALL),
         "static": Part(static, [*builds.STATIC, builds.STATIC_ARM64], Tier.ALL, mostly_waits=True),
         "arm64": Part(one(Job("arm64", ["scripts/test-arm64"], timeout=3 * HOUR)), [], Tier.ALL),

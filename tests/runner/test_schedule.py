@@ -88,11 +88,12 @@ class Choice(unittest.TestCase):
             [one for one in (*LEFT_TO_CI, *ALONE, *ALONE_IN_LONG_RUN) if not fnmatch.filter(known, one)], []
         )
 
-    def test_ci_runs_every_file_that_needs_no_containers(self):
+    def test_ci_runs_every_file_that_needs_no_containers_or_model_servers(self):
         files = {file.relative_to(ROOT) for file in ROOT.glob("tests/**/test_*.py")}
         known = names(self.jobs(Tier.CI))
         self.assertEqual(
-            {file.parts[1] for file in files if str(file) not in known}, {"cluster", "kubernetes", "packages"}
+            {file.parts[1] for file in files if str(file) not in known},
+            {"cluster", "kubernetes", "model_servers", "packages"},
         )
 
     def test_the_first_tier_has_tests_of_each_group(self):
