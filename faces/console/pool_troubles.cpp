@@ -41,13 +41,13 @@ std::vector<PoolTroubles::Trouble> PoolTroubles::of(const std::string& machine,
                            (answer.contains("agent")
                                 ? "; `sudo jetway dismiss " + machine + "` at the issuer removes it"
                                 : "")});
-        } else if (flag_at(worker, "refusing") &&
-                   last_success_ms_.contains(text_at(worker, "service"))) {
-            all.push_back({name + " has refused its last " +
-                               format_plural(number_at(worker, "failuresInRow"), "request") +
-                               " with a status such as 404, so others are preferred: see whether "
-                               "it has the model",
-                           false});
+        } else if (flag_at(worker, "refusing")) {
+            all.push_back(
+                {name + " has refused its last " +
+                     format_plural(number_at(worker, "failuresInRow"), "request") +
+                     " with a status such as 403 or 404, so others are preferred: see whether "
+                     "it has the model, or needs --rewrite-host",
+                 false});
         }
     }
     for (const envelope::Json& pool : list_at(answer, "pools")) {

@@ -72,12 +72,11 @@ base::Instant JobSpread::wait_until(std::string_view machine, const std::vector<
     for (const Candidate& other : others) {
         Machine& state = state_of(other.machine);
         const std::size_t jobs = state.own_jobs + state.others(now);
-        // A machine that has not been heard may be larger. An older router never tells its slots.
-        const std::size_t assumed_slots =
-            own_slots * (state.reported_until == base::Instant{} ? 4 : 1);
-        const auto share = static_cast<std::size_t>(
-            std::ceil(load * static_cast<double>(state.slots > 0 ? state.slots : assumed_slots) -
-                      rounding_error));
+        // A machine that has not been heard may be larger. An older router tells no slots, so its share is 0.
+        const std::size_t slots =
+            state.reported_until == base::Instant{} ? 4 * own_slots : state.slots;
+        const auto share =
+            static_cast<std::size_t>(std::ceil(load * static_cast<double>(slots) - rounding_error));
         if (jobs < share) {
             state.awaited_since = std::min(state.awaited_since, other.is_asked ? now : base::never);
             const base::Instant silent_at =
