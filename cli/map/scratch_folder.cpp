@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstring>
 #include <filesystem>
 
@@ -19,8 +20,9 @@ ScratchFolder::~ScratchFolder() {
 base::Result<void> ScratchFolder::create() {
     constexpr const char* prefix = "jetway-files-";
     // Hosts that share a folder may not see each other's locks, so theirs must also be old.
+    // The name has no dot, because commands cut extensions off paths, as in `${JETWAY_IN%%.*}`.
     const std::string own_prefix =
-        prefix + envelope::sha256_hex(base::as_bytes(io::host_name())).substr(0, 8) + ".";
+        prefix + envelope::sha256_hex(base::as_bytes(io::host_name())).substr(0, 8) + "-";
     const std::time_t a_week_ago =
         std::time(nullptr) - std::chrono::seconds(std::chrono::weeks(1)).count();
     const char* chosen = std::getenv("TMPDIR");
@@ -30,13 +32,14 @@ base::Result<void> ScratchFolder::create() {
     for (std::filesystem::directory_iterator entry(parent, failed), end; !failed && entry != end;
          entry.increment(failed)) {
         const std::filesystem::path& path = entry->path();
+        const std::string name = path.filename();
+        const bool names_host = std::ranges::count(name, '-') > 2;  // not so in 0.4.0
         struct stat found {};
         // An empty one may be so new that it has no lock yet.
         if (std::error_code ignored;
-            path.filename().string().starts_with(prefix) && ::lstat(path.c_str(), &found) == 0 &&
+            name.starts_with(prefix) && ::lstat(path.c_str(), &found) == 0 &&
             S_ISDIR(found.st_mode) && found.st_uid == ::geteuid() &&
-            (!path.has_extension() || path.filename().string().starts_with(own_prefix) ||
-             found.st_mtime < a_week_ago) &&
+            (!names_host || name.starts_with(own_prefix) || found.st_mtime < a_week_ago) &&
             !std::filesystem::is_empty(path, ignored) && io::lock_file(path, {})) {
             std::filesystem::remove_all(path, ignored);
         }

@@ -57,6 +57,12 @@ class Files(FileMesh):
         self.succeeds(self.map("--suffix", ".mp4"))
         self.assertEqual(self.outputs(), {"clip.mp4": b"in.mov\nout.mp4\n"})
 
+    def test_a_command_can_cut_the_extensions_off_its_paths(self):
+        self.write({"clip.tar.gz": b"", "plain": b""})
+        self.worker('basename -a "${JETWAY_IN%%.*}" "${JETWAY_OUT%.*}" >"$JETWAY_OUT"', "--files")
+        self.succeeds(self.map())
+        self.assertEqual(self.outputs(), {"clip.tar.gz": b"in\nout.tar\n", "plain": b"in\nout\n"})
+
     def test_it_refuses_to_overwrite(self):
         self.write({"a.mov": b"", "a.avi": b""})
         self.fails(self.map("--suffix", ".mp4"), 2, "the same output")
