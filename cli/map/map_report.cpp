@@ -148,7 +148,7 @@ void MapReport::on_failed(const MapTask& task) {
         print(console::json_line(
                   {{"input", task.input.text}, {"ok", false}, {"attempts", attempts}}) +
               "\n");
-    } else if (task.input.output.empty()) {
+    } else if (options_.out.empty()) {
         print_in_order(task.number, {});
     }
 }

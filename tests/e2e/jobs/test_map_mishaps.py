@@ -67,6 +67,14 @@ class Outputs(GatedMesh):
         self.fails(done, 1, "1 done, 2 failed")
         self.assertEqual(self.outputs(), {"deep/a.x": b"1"})
 
+    def test_many_bad_entries_hold_up_no_later_input(self):
+        files = self.write({"first": b"1", "last": b"2"})
+        self.worker("cat")
+        done = self.at("hub", "map", "work", "--files-from", "-", "--out", self.out,
+                       stdin="first\n" + "missing\n" * 10_000 + "last\n", inside=["env", "-C", self.inputs])
+        self.fails(done, 1, "2 done, 10000 failed")
+        self.assertEqual(self.outputs(), files)
+
     def test_lines(self):
         self.worker("wc -c")
         self.assertEqual(self.succeeds(self.at("hub", "map", "work", "--newline", stdin="\ufeffab\r\nc")), "3\n2\n")
