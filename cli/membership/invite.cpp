@@ -3,6 +3,7 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <chrono>
 
 #include "base/hex.h"
 #include "base/in_quotes.h"
@@ -181,7 +182,7 @@ base::Result<enrollment::Token> make_invitation(const InviteOptions& options,
 
 // A DNS name follows a machine that moves, but an IP address doesn't.
 void warn_if_moved(const enrollment::Token& token, const daemon::CaFolder& folder,
-                   const std::string& file) {
+                   const std::string& file, base::Duration timeout) {
     const std::vector<std::string> of_standby = folder.words_of(
         "addresses/" + folder.appointment().value_or(enrollment::Appointment()).standby);
     std::vector<std::string> silent;
@@ -189,8 +190,9 @@ void warn_if_moved(const enrollment::Token& token, const daemon::CaFolder& folde
         if (std::ranges::count(of_standby, address.text()) > 0) {
             continue;
         }
-        const auto answered = io::canonical_ip(address.host).empty() ? base::Result<void>()
-                                                                     : probe_issuer(token, address);
+        const auto answered = io::canonical_ip(address.host).empty()
+                                  ? base::Result<void>()
+                                  : probe_issuer(token, address, timeout);
         if (answered || answered.error().code == "overloaded") {
             return;
         }
@@ -223,14 +225,18 @@ void warn_if_unusable(const enrollment::Token& token, const config::MachineConfi
             address.host == "::" && io::ipv6_support() == io::Ipv6Support::separate;
         address.host = is_ipv6_only ? "::1" : "127.0.0.1";
     }
-    if (const base::Result<void> answered = probe_issuer(token, address);
+    const auto began = std::chrono::steady_clock::now();
+    if (const base::Result<void> answered = probe_issuer(token, address, std::chrono::seconds(5));
         !answered && answered.error().code != "overloaded") {
         complain("warning: the token works only while the router of " + token.issuer +
                  " runs with this file (" + answered.error().detail + "): start it with `" +
                  start_command(file) + "`");
     } else if (options.addresses.empty() && token.addresses.front().text() != address.text()) {
         const AsOwnerOf owner(folder);
-        warn_if_moved(token, daemon::CaFolder(folder), file);
+        // A firewall or NAT often drops these probes. The first one shows how long an answer takes.
+        const base::Duration timeout =
+            std::chrono::milliseconds(300) + 3 * (std::chrono::steady_clock::now() - began);
+        warn_if_moved(token, daemon::CaFolder(folder), file, timeout);
     }
 }
 

@@ -263,13 +263,13 @@ base::Result<enrollment::Message> ask_to_join(const enrollment::Token& token,
                     : base::Error{error.code, error.detail, base::Cause::of(issuer_unavailable)};
 }
 
-base::Result<void> probe_issuer(const enrollment::Token& token, const base::Address& address) {
-    constexpr base::Duration probe_timeout = std::chrono::seconds(5);
+base::Result<void> probe_issuer(const enrollment::Token& token, const base::Address& address,
+                                base::Duration timeout) {
     client::Runtime runtime;
     const enrollment::Message no_request;
     const JoinAttempt attempt(runtime.loop(), address, token, no_request, {.url = "none"});
     runtime.wait_until([&attempt] { return attempt.result().has_value(); },
-                       runtime.now() + probe_timeout);
+                       runtime.now() + timeout);
     const base::Result<enrollment::Message> result =
         attempt.result().value_or(base::Error{"timeout", "it doesn't answer"});
     return result ? base::Result<void>() : result.error();

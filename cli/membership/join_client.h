@@ -3,6 +3,7 @@
 
 #include <string>
 
+#include "base/time.h"
 #include "protocols/enrollment/message.h"
 #include "protocols/enrollment/token.h"
 #include "runtime/transport/proxy.h"
@@ -21,6 +22,7 @@ base::Result<enrollment::Message> ask_to_join(const enrollment::Token& token,
                                               const transport::ProxySettings& proxy);
 
 // Checks that the token's issuer answers at an address of this machine. It sends no secret.
-base::Result<void> probe_issuer(const enrollment::Token& token, const base::Address& address);
+base::Result<void> probe_issuer(const enrollment::Token& token, const base::Address& address,
+                                base::Duration timeout);
 
 }  // namespace jetway::cli

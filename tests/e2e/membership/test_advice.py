@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import re
 import shlex
 import shutil
 import signal
@@ -53,6 +54,13 @@ class Advice(StandbyMesh):
         self.succeeds(self.join("kiosk", self.invite("kiosk", *shlex.split(options))))
         self.assertIn(f"invite it with {options}\n", self.succeeds(self.at_issuer("revoke", "kiosk")))
         self.fails(self.at_issuer("invite", "kiosk"), 0, "invite with --role shop --offer 'till-*' --call db")
+
+    def test_silent_seeds_hardly_delay_an_invitation(self):
+        listeners = [self.world.stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(7)]
+        seeds = json.dumps([f"127.0.0.1:{one.getsockname()[1]}" for one in listeners])
+        file = self.file("hub")
+        file.write_text(re.sub(r"(?m)^seeds: .*", f"seeds: {seeds}", file.read_text()))
+        self.fails(self.at("hub", "invite", "laptop", "--file", file, timeout=30), 0, "If it has moved")
 
     def test_the_issuer_moves(self):
         self.succeeds(self.join("off", self.invite("off")))
