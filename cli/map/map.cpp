@@ -1,5 +1,7 @@
 // `jetway map`: puts files or lines through a pool (docs/map.md).
+#include <fcntl.h>
 #include <poll.h>
+#include <sys/stat.h>
 
 #include <CLI/CLI.hpp>
 #include <csignal>
@@ -20,7 +22,18 @@ namespace jetway::cli {
 
 namespace {
 
+// True if the path no longer leads to the folder that was opened.
+bool is_replaced_folder(const io::Descriptor& folder, const std::string& path) {
+    struct stat opened {};
+    struct stat found {};
+    return folder.get() >= 0 &&
+           (::fstat(folder.get(), &opened) != 0 || ::stat(path.c_str(), &found) != 0 ||
+            opened.st_dev != found.st_dev || opened.st_ino != found.st_ino);
+}
+
 int run_map_calls(const MapOptions& options, MapInputs& inputs, client::Client& client) {
+    // This also makes `umount` refuse, after which the outputs would go below the bare mount point.
+    const io::Descriptor out(::open(options.out.c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
     MapReport report(options);
     int exit_code = exit_yes;
     const io::Signals signals(client.runtime().loop(), {SIGINT, SIGTERM},
@@ -38,6 +51,11 @@ int run_map_calls(const MapOptions& options, MapInputs& inputs, client::Client& 
         exit_code == exit_yes && !failure && std::ferror(stdout) != 0) {
         ::poll(&output, 1, 0) > 0 ? void(exit_code = exit_by_signal + SIGPIPE)
                                   : void(failure = {"failed", "can't write to standard output"});
+    }
+    if (exit_code == exit_yes && !failure && is_replaced_folder(out, options.out)) {
+        failure = {"failed", options.out +
+                                 " was moved, removed or unmounted meanwhile, so it lacks outputs: "
+                                 "the same command makes them again"};
     }
     if (failure) {
         report.remark(failure->detail);

@@ -82,7 +82,9 @@ base::Result<void> MapInputs::check_paths() {
                                    (failed ? failed.message() : "it is no file or folder")};
         }
         if (std::filesystem::equivalent(path, options_.out, failed)) {
-            return base::Error{"usage", "--out is the folder of the inputs: choose another"};
+            return base::Error{"usage",
+                               "--out is the folder of the inputs: choose another. If a pattern "
+                               "such as * has matched it, write . instead"};
         }
     }
     base::Result<std::string> listed =

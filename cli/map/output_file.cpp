@@ -11,6 +11,7 @@
 #include "cli/map/disk.h"
 #include "envelope/digest.h"
 #include "runtime/io/files/file.h"
+#include "runtime/io/processes/process.h"
 
 namespace jetway::cli {
 
@@ -69,6 +70,28 @@ const std::string& OutputFile::new_hidden_path() {
     return hidden_paths_.back();
 }
 
+// The name repeats, so the next map on this host removes what an interrupted one has left there.
+base::Result<std::string> OutputFile::make_hidden_folder() {
+    const std::string owner =
+        io::host_name() + "/" + std::filesystem::path(path_).filename().string();
+    const std::string usual = io::folder_of(path_) + "/.jetway-" +
+                              envelope::sha256_hex(base::as_bytes(owner)).substr(0, 16);
+    // An empty one may be so new that it has no lock yet.
+    if (std::error_code ignored; !std::filesystem::is_empty(usual, ignored)) {
+        if (const base::Result<io::FileLock> unused = io::lock_file(usual, {})) {
+            std::filesystem::remove_all(usual, ignored);
+        }
+    }
+    if (::mkdir(usual.c_str(), 0777) == 0) {
+        hidden_paths_.push_back(usual);
+        base::Result<io::FileLock> lock = io::lock_file(usual, std::chrono::seconds(1));
+        folder_lock_ = lock ? std::move(*lock) : nullptr;
+    } else if (::mkdir(new_hidden_path().c_str(), 0777) != 0) {
+        return last_disk_error();
+    }
+    return hidden_paths_.back();
+}
+
 base::Result<void> OutputFile::with_path(const base::Result<void>& result) const {
     return result ? result
                   : base::Error{result.error().code,
@@ -120,10 +143,13 @@ base::Result<void> OutputFile::commit_folder() {
                               .get())
                     : done;
     }
-    const std::string folder = new_hidden_path();
-    done = done ? disk_result(::mkdir(folder.c_str(), 0777)) : done;
+    const base::Result<std::string> made = done ? make_hidden_folder() : done.error();
+    if (!made) {
+        return made.error();
+    }
+    const std::string& folder = *made;
     ::setxattr(folder.c_str(), stamp_attribute, options_.stamp.data(), options_.stamp.size(), 0);
-    done = done ? unpack_folder(file_->get(), folder) : done;
+    done = unpack_folder(file_->get(), folder);
     if (std::error_code ignored; done && std::filesystem::is_directory(path_, ignored) &&
                                  !std::filesystem::is_empty(path_, ignored)) {
         if (!options_.replaces || !has_stamp(path_)) {
@@ -131,7 +157,11 @@ base::Result<void> OutputFile::commit_folder() {
         }
         done = disk_result(::rename(path_.c_str(), new_hidden_path().c_str()));
     }
-    return done ? disk_result(::rename(folder.c_str(), path_.c_str())) : done;
+    done = done ? disk_result(::rename(folder.c_str(), path_.c_str())) : done;
+    if (done) {
+        std::erase(hidden_paths_, folder);  // another map may take that name now
+    }
+    return done;
 }
 
 base::Result<void> OutputFile::commit() {

@@ -6,6 +6,7 @@
 
 #include "base/bytes.h"
 #include "cli/map/map_options.h"
+#include "runtime/io/files/file_lock.h"
 #include "runtime/io/loop/descriptor.h"
 
 namespace jetway::cli {
@@ -39,12 +40,14 @@ private:
     base::Result<void> commit_file();
     base::Result<void> commit_folder();
     const std::string& new_hidden_path();
+    base::Result<std::string> make_hidden_folder();
     base::Result<void> with_path(const base::Result<void>& result) const;
 
     std::string path_;
     Options options_;
     std::vector<std::string> hidden_paths_;  // they are removed in the end
     std::optional<io::Descriptor> file_;
+    io::FileLock folder_lock_;
 };
 
 }  // namespace jetway::cli

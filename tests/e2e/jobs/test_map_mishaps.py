@@ -5,6 +5,7 @@ import signal
 import unittest
 
 from tests.e2e.agents.test_agent import needs_namespaces
+from tests.e2e.configuration.test_durability import STRACE, needs_strace
 from tests.e2e.jobs.test_map import COPY, FileMesh
 from tests.fixtures.harness import until
 
@@ -43,6 +44,29 @@ class Outputs(GatedMesh):
         os.utime(self.out / "a", (1, 1))
         self.fails(self.map("--folders", "--update"), 1, "remove it yourself")
         self.assertEqual(self.outputs(), {"a/notes": b"mine", "b/made": b"2"})
+
+    @needs_strace
+    def test_the_next_map_removes_the_unfinished_folder_of_a_killed_one(self):
+        self.write({"a": b"1"})
+        self.worker('cp "$JETWAY_IN" "$JETWAY_OUT/made"', "--files")
+        killed_at_rename = [*STRACE, "--follow-forks", "--output=/dev/null", "--inject=/^rename:error=EIO:signal=KILL"]
+        self.map("--folders", inside=killed_at_rename)
+        (unfinished,) = self.outputs()
+        self.assertRegex(unfinished, r"^\.jetway-\w+/made$")
+        self.succeeds(self.map("--folders"))
+        self.assertEqual(self.outputs(), {"a/made": b"1"})
+
+    def test_a_map_fails_if_its_folder_was_moved_away(self):
+        self.write({"a": b"1", "b": b"2"})
+        self.gated_worker()
+        caller = self.begin_map()
+        caller.expected = (1,)
+        self.passes.write(b".")
+        until(self.outputs)
+        self.out.rename(self.world.folder / "moved")
+        self.passes.write(b".")
+        self.assertEqual(caller.wait(30), 1)
+        self.assertIn("was moved, removed or unmounted", caller.text())
 
     def test_a_bad_header_is_refused_and_holds_no_slot(self):
         self.write({"a": b"1"})
