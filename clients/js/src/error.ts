@@ -38,6 +38,15 @@ export function asBegun<T>(error: T): T {
   return mark(mark(error, "begun", true), "mayHaveRun", true);
 }
 
+// Without `begun`, these codes promise a safe retry.
+const NOT_RUN_CODES = ["no-route", "no-instance", "no-router", "overloaded", "forbidden", "forbidden-source", "too-large", "bad-envelope",
+  "hop-limit", "unsupported", "closed"];
+
+/** A handler may have run. Programs take `begun` for a handler's error, so only a misleading code gets it. */
+export function asSent<T>(error: T): T {
+  return error instanceof JetwayError && NOT_RUN_CODES.includes(error.code) ? asBegun(error) : mark(error, "mayHaveRun", true);
+}
+
 /** The code and the message, for logs. */
 export function describe(error: JetwayError): string {
   return error.message === error.code ? error.code : `${error.code}: ${error.message}`;

@@ -1,6 +1,6 @@
 // The caller's side of a map (docs/map.md): the window of items between the source and the consumer.
 
-import { asBegun, JetwayError } from "./error.js";
+import { asSent, JetwayError } from "./error.js";
 import { type Item, itemOf, readItem, sizeOf } from "./items.js";
 import { Task, WINDOW_BYTES } from "./map_caller.js";
 import { Dispatcher } from "./map_dispatcher.js";
@@ -74,7 +74,7 @@ export class MapRun {
       }
       await reading;
     } catch (error) {
-      throw this.#dispatcher.lastSent >= 0 ? asBegun(error) : error;
+      throw this.#dispatcher.lastSent >= 0 ? asSent(error) : error;
     } finally {
       signal?.removeEventListener("abort", abort);
       abort();

@@ -3,7 +3,7 @@
 import type { Channel } from "./channel.js";
 import type { Dialer } from "./dialer.js";
 import { Reply } from "./envelope.js";
-import { asBegun, JetwayError, notRun } from "./error.js";
+import { asSent, JetwayError, notRun } from "./error.js";
 import { setDeadline } from "./work.js";
 
 const JOIN_TIMEOUT = 30_000; // for the handler's connection to its caller
@@ -88,7 +88,7 @@ export async function* call(dialer: Dialer, caller: Caller, exchange: Exchange, 
     if (request === undefined) {
       throw signal?.aborted ? error : notRun(error); // other calls may share the signal's reason
     }
-    throw channel?.joined || (error instanceof JetwayError && error.code === "closed" && error.mayHaveRun) ? asBegun(error) : error;
+    throw channel?.joined || (error instanceof JetwayError && error.code === "closed" && error.mayHaveRun) ? asSent(error) : error;
   } finally {
     stopTimer();
     signal?.removeEventListener("abort", abort);

@@ -16,7 +16,7 @@ from collections.abc import Iterable
 from typing import Any, Callable, NoReturn, TypeVar, Union
 
 from . import trace
-from .messages import AFTER_LENGTH, ATTACH, DETACH, ENVELOPE, HEADER, Envelope, JetwayError, as_begun, unpack
+from .messages import AFTER_LENGTH, ATTACH, DETACH, ENVELOPE, HEADER, Envelope, JetwayError, as_sent, unpack
 from .protocol import Core, HangUp
 
 VERSION = 1
@@ -109,7 +109,7 @@ class _Connection(Core):
 
     def _break(self, error: JetwayError) -> NoReturn:
         self.stream.close()
-        raise as_begun(error) if self.address else error
+        raise as_sent(error) if self.address else error
 
     def _pong(self, value: bytes) -> None:
         self._last_pong = value

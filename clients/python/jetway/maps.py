@@ -21,7 +21,7 @@ from .items import Encoder, ItemChannel, decode, size_of
 from .map_call import WINDOW_BYTES, Call, Caller, Outcome, Task
 from .map_resume import Resumer
 from .map_rule import MapRule
-from .messages import MAP_HEADER, JetwayError, as_begun
+from .messages import MAP_HEADER, JetwayError, as_sent
 
 WINDOW = 4096
 CALLS_MAX = 512
@@ -289,7 +289,7 @@ async def run(engine: Engine, window: Window, *options: Any) -> AsyncGenerator[A
                 yield result
     except JetwayError as error:
         if dispatcher.last_sent >= 0:
-            as_begun(error)
+            as_sent(error)
         raise
     finally:
         dispatcher.close()
@@ -313,7 +313,7 @@ def run_from_thread(loop: asyncio.AbstractEventLoop, engine: Callable[[], Engine
             yield from window.results(outcomes)
     except JetwayError as error:
         if dispatcher.last_sent >= 0:
-            as_begun(error)
+            as_sent(error)
         raise
     finally:
         with contextlib.suppress(RuntimeError):  # the loop is closed

@@ -24,6 +24,8 @@ NIL = b"\xc0"
 DATA_KEY = b"\xa4data"
 CALL_KEY = "jetway:call"          # stands for `id` in the call's id
 MAP_HEADER = "jetway:map"
+NOT_RUN_CODES = ("no-route", "no-instance", "no-router", "overloaded", "forbidden", "forbidden-source", "too-large",
+                 "bad-envelope", "hop-limit", "unsupported", "closed")  # without `begun`, they promise a safe retry
 
 
 class JetwayError(Exception):
@@ -58,8 +60,10 @@ def not_run(error: JetwayError) -> JetwayError:
     return error
 
 
-def as_begun(error: JetwayError) -> JetwayError:
-    vars(error)["begun"] = True
+def as_sent(error: JetwayError) -> JetwayError:
+    """A handler may have run. Programs take `begun` for a handler's error, so only a misleading code gets it."""
+    if error.code in NOT_RUN_CODES:
+        vars(error)["begun"] = True
     vars(error).pop("may_have_run", None)
     return error
 

@@ -29,7 +29,7 @@ from .discards import Discards
 from .holds import Hold
 from .messages import (ACK, AFTER_LENGTH, ATTACH, BACKLOG, CALL_KEY, CANCEL, DATA_KEY, DETACH, ENVELOPE, GOODBYE,
                        HEADER, HELLO, HOLD, MAP_HEADER, MAX_FRAME, NIL, PING, PONG, RENEW, RESUME, RETURN, TOPIC, WORK,
-                       Envelope, Frame, FrameReader, JetwayError, Reply, UnreadableData, as_begun, cancellation_of,
+                       Envelope, Frame, FrameReader, JetwayError, Reply, UnreadableData, as_sent, cancellation_of,
                        error_fields, frame, not_run, read_envelope, trace_of, unpack)
 from .records import (ANSWER, GATHER, OF_TOPICS, REQUEST, SEND, SERVE, Call, Job, Origin, Service, answer_fields,
                       is_one_way, origin_of, wants_answer)
@@ -710,7 +710,7 @@ class Core:
             call.error = JetwayError(code, message)
             if code not in ("link-lost", "timeout"):
                 is_written = call.queue is None and (call.number in self._asked or call in self._writing)
-                (as_begun if is_written else not_run)(call.error)
+                (as_sent if is_written else not_run)(call.error)
             self._forget(call)
             self._end(call)
 
@@ -1035,7 +1035,7 @@ class Core:
         else:
             del self._asked[call.number]
             if envelope.error and call.result:  # other machines have answered
-                as_begun(envelope.error)
+                as_sent(envelope.error)
             call.result, call.error = envelope, envelope.error
             self._end(call)
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from .channel import Channel
 from .engine import Engine
-from .messages import MAP_HEADER, Envelope, JetwayError, Reply, as_begun, cancellation_of, not_run
+from .messages import MAP_HEADER, Envelope, JetwayError, Reply, as_sent, cancellation_of, not_run
 from .records import Call
 from .restart import REDIAL_PAUSE
 
@@ -47,7 +47,7 @@ def wait_in_thread(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, An
 def mark_if_closed(error: BaseException) -> None:
     """For a call that may have left: without `begun`, this code would say that it has not."""
     if isinstance(error, JetwayError) and error.code == "closed" and error.may_have_run:
-        as_begun(error)
+        as_sent(error)
 
 
 class Parts:
@@ -207,7 +207,7 @@ async def call(
                 return
             yield part
     except JetwayError as error:
-        as_begun(error)
+        as_sent(error)
         raise
     finally:
         sending.cancel()

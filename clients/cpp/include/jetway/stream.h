@@ -64,7 +64,8 @@ private:
         try {
             return step();
         } catch (const JetwayError& error) {
-            throw detail::as_begun(error);
+            // Programs take `begun` for a handler's error, so only a misleading code gets it.
+            throw error.code == "closed" ? detail::as_begun(error) : error;
         }
     }
 
