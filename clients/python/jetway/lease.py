@@ -85,8 +85,8 @@ class Lease:
         number = self._core.next_number()
         if kind is REQUEST:
             fields.update(id=number, timeoutMs=max(1, int(timeout * 1000)))
-        elif "id" in fields or "replyTo" in fields:
-            fields[CALL_KEY] = number
+        if "id" in fields or "replyTo" in fields:
+            fields[CALL_KEY] = self._core.key_offset + number
         packed = self._pack(data)
         frame = self._frame(fields, packed)
         if not frame or self._poller.poll(0):  # the router may have said HOLD or GOODBYE

@@ -132,7 +132,9 @@ class Core:
         self._token, self._network = token, network
         self._pack: Callable[[Any], bytes] = msgpack.Packer(datetime=True).pack
         # Not from 1: an id of an earlier program with the same address must not look like one of ours.
-        self._first = random.SystemRandom().randrange(1 << 24, 1 << 50)
+        self._first = random.SystemRandom().randrange(1 << 24, 1 << 31)
+        # Handlers may keep an id in 32 bits. A call id needs more to be unique, so CALL_KEY adds this to the number.
+        self.key_offset = random.SystemRandom().randrange(1 << 50)
         self._numbers = itertools.count(self._first)
         self._timers: List[Tuple[float, int, Callable[[Any, float], None], Any]] = []
         self._timers_max = 1000         # then those of ended calls are removed
@@ -186,7 +188,7 @@ class Core:
                 waiter: Any = None, gather: bool = False, ticket: str = "") -> Call:
         """Asks. The result is the answer's envelope, or with `gather` the list of all that came by the deadline."""
         number = next(self._numbers)
-        fields: Dict[str, Any] = {"destination": destination, "id": number}
+        fields: Dict[str, Any] = {"destination": destination, "id": number, CALL_KEY: self.key_offset + number}
         if ticket:
             fields["stream"] = ticket
         if headers:
@@ -210,7 +212,7 @@ class Core:
         if id is not None:
             fields["id"] = id
         if reply_to or id is not None:
-            fields[CALL_KEY] = next(self._numbers)
+            fields[CALL_KEY] = self.key_offset + next(self._numbers)
         if headers:
             fields["headers"] = checked_headers(headers)
         self._pack(fields)  # raises an error now and not when it is written

@@ -39,6 +39,16 @@ class Leases(unittest.TestCase):
                 return
         self.fail("no socket was lent")
 
+    def test_an_id_fits_32_bits_and_the_call_id_has_more(self):
+        self.serve(lambda envelope: [envelope.id, envelope.call_id])
+        answers = [self.caller.request("s").data]
+        self.warm_up()
+        answers.append(self.caller.request("s").data)
+        offset = self.caller._client._engine.core.key_offset
+        for number, call_id in answers:
+            self.assertLess(number, 1 << 32)
+            self.assertEqual(call_id, f"{self.caller.address}-{offset + number}")
+
     def test_results_of_all_kinds_come_through(self):
         def handler(envelope):
             kind = envelope.data
