@@ -85,6 +85,9 @@ class Programs(TestCase):
     def test_cpp_of_178577a(self):
         self.assertEqual(self.output(BUILD / "tests/compat/compat-client"), "42\nno-stock\nno-route\n")
 
+    def test_cpp_of_cf4f0be4_exits_in_its_signal_handler(self):
+        self.assertEqual(self.output(BUILD / "tests/compat/compat-client-exit"), "")
+
     @time_limit(300)
     def test_javascript(self):
         """Builds in a copy, because other tests use the compiled client meanwhile."""

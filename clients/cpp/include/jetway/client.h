@@ -207,7 +207,9 @@ public:
     // Calls handlers and callbacks until close(), SIGTERM or SIGINT. After a signal it finishes what has come,
     // until a second signal or Options::shutdown_timeout. Signals that the program handles itself are left to it.
     void run() {
-        topics();  // lets exit() write the last answers
+        if (options_.batch_writes) {
+            topics();  // lets exit() write the last answers
+        }
         engine().run();
     }
 

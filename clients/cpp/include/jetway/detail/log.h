@@ -26,7 +26,7 @@ public:
         kind.last = {level, message};
         ++kind.count;
         if (now >= kind.next) {
-            emit(kind, now);
+            write_last(kind, now);
             return false;
         }
         return std::exchange(flush_at_, std::min(flush_at_, kind.next)) > kind.next;
@@ -38,7 +38,7 @@ public:
             flush_at_ = Time::max();
             for (auto& [name, kind] : kinds_) {
                 if (kind.count > 0 && kind.next <= until) {
-                    emit(kind, Clock::now());
+                    write_last(kind, Clock::now());
                 } else if (kind.count > 0) {
                     flush_at_ = std::min(flush_at_, kind.next);
                 }
@@ -59,7 +59,7 @@ private:
         int count = 0;  // that are not written yet
     };
 
-    void emit(Kind& kind, Time now) {
+    void write_last(Kind& kind, Time now) {
         auto [level, text] = std::exchange(kind.last, {});
         kind.next = now + std::chrono::seconds(1);
         if (const int others = std::exchange(kind.count, 0) - 1; others > 0) {
