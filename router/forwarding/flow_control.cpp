@@ -65,11 +65,19 @@ FlowControl::QueueState FlowControl::state_of(const Congestions& among, const Qu
     if (id.second.empty()) {
         const std::uint64_t read =
             client->terminal.counters().bytes_out - client->terminal.output().size();
-        return {transmitter_.is_short(*client), read + client->forwarding.work.finished(), read};
+        return {.is_short = transmitter_.is_short(*client),
+                .progress = read + client->forwarding.work.finished(),
+                .drained = read,
+                .has_headroom =
+                    client->terminal.output().size() + options_.high_mark() <= options_.queue};
     }
     const std::uint64_t excess = client->forwarding.backlog.excess(id.second, options_);
     const std::uint64_t begun = client->forwarding.backlog.of(id.second).begun_bytes;
-    return {excess <= options_.low_mark(), begun, begun, excess > options_.queue};
+    return {.is_short = excess <= options_.low_mark(),
+            .progress = begun,
+            .drained = begun,
+            .must_shrink = excess > options_.queue,
+            .has_headroom = excess <= options_.queue};
 }
 
 HoldReason FlowControl::reason_of(Congestions& among, const QueueId& id, base::Instant now) {
@@ -129,6 +137,9 @@ void FlowControl::on_progress(Congestion& congestion, const QueueState& state, b
     }
     if (now >= congestion.repeated + options_.hold_timeout / 2) {
         congestion.repeated = now;
+        if (state.has_headroom) {  // libraries before 0.5.0 expect RESUME within that timeout
+            senders_.end_for_older(congestion.reason, now);
+        }
         senders_.repeat(congestion.reason, now);
     }
 }

@@ -213,6 +213,7 @@ private:
         std::uint64_t progress = 0;  // changes with any sign of work
         std::uint64_t drained = 0;   // bytes that have ever left it
         bool must_shrink = true;     // so its senders get only a part of the room
+        bool has_headroom = false;   // a client's queue can take the burst that follows a RESUME
     };
 
     QueueState state_of(const Congestions& among, const QueueId& id) const;

@@ -126,6 +126,19 @@ void HeldSenders::end(HoldReason reason, base::Instant now) {
               now);
 }
 
+// An idle link may lead to an older router or library.
+void HeldSenders::end_for_older(HoldReason reason, base::Instant now) {
+    for (auto& [sender, held] : senders_) {
+        for (auto& [address, hold] : held.addresses) {
+            if (!held.takes_allowances || (sender.link != 0 && hold.is_idle())) {
+                hold.reasons.erase(reason);
+            }
+        }
+    }
+    resume_if([](const std::string& /*address*/, Reasons& reasons) { return reasons.empty(); },
+              now);
+}
+
 void HeldSenders::resume_if(const std::function<bool(const std::string&, Reasons&)>& is_over,
                             base::Instant now) {
     for (auto& [sender, held] : senders_) {

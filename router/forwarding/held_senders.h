@@ -60,6 +60,8 @@ public:
     void repeat(HoldReason reason, base::Instant now);
     void repeat_to(Sender sender, base::Instant now);
     void end(HoldReason reason, base::Instant now);
+    // The same for the senders that seem to ignore allowances, and so wait for RESUME.
+    void end_for_older(HoldReason reason, base::Instant now);
     void resume_if(const std::function<bool(const std::string& address, Reasons&)>& is_over,
                    base::Instant now);
     void read_again(HoldReason reason);
