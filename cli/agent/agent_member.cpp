@@ -242,6 +242,7 @@ int AgentMember::run_router(bool is_restart) const {
     }
     daemon::RunOptions options = router;
     options.file = agent_router_file;
+    options.reaps_orphans = true;
     options.agent["token"] = envelope::read_claims(certificate->uris).token;
     std::weak_ptr<AgentWatch> watch;
     options.companion = [&](io::Loop& loop, daemon::Server& server) {

@@ -40,6 +40,7 @@ void add_run(CLI::App& verb, Context& context) {
     options->socket_directory = default_directory();
     options->default_socket = socket_of_renamed_host();
     options->file = "/etc/jetway/deployment.yml";
+    options->reaps_orphans = true;
     verb.add_option("FILE", options->file, "the deployment file")->capture_default_str();
     verb.add_option("--machine", options->machine,
                     "which machine of the file this is; by default its `machine`, or the host name")

@@ -287,7 +287,7 @@ int run(const RunOptions& options) {
                       (options.log_format == "auto" && isatty(STDERR_FILENO) == 1);
     io::raise_most_open_files();
     io::Loop loop;
-    io::OrphanReaper orphans(loop);
+    const auto orphans = options.reaps_orphans ? std::make_unique<io::OrphanReaper>(loop) : nullptr;
     Log log(loop, text ? Log::Format::text : Log::Format::json, options.log_level, machine);
     log_warnings(log, std::exchange(remarks.warnings, {}), options.file, loop.now());
     Server::Options wanted;

@@ -54,6 +54,7 @@ struct RunOptions {
     // With this function, SIGUSR1 stops the router as soon as the function returns false.
     std::function<bool(const router::Router&, base::Instant now)> is_needed{};
     bool drains_on_signal = false;  // SIGUSR2 calls Server::drain()
+    bool reaps_orphans = false;     // as process 1, it takes the exit status of every child
 };
 
 // Runs until SIGTERM or SIGINT. SIGHUP reads the file again. Returns the exit code: 0, or 3 if the

@@ -5,6 +5,7 @@ import pathlib
 import shutil
 import signal
 import sys
+import unittest
 
 from tests.fixtures.harness import BINARY, ROOT, TestCase, free_addresses, run_program, time_limit, until
 
@@ -81,6 +82,13 @@ class Programs(TestCase):
         file = self.world.write("alone.yml", "machines: {alone: {}}\n")
         output = self.output(BUILD / "tests/compat/compat-run-options", file, "alone", self.world.folder / "alone.sock")
         self.assertEqual(output, "watched\nnot needed\n")
+
+    @unittest.skipIf(os.geteuid() != 0, "a namespace for processes needs root")
+    def test_a_first_process_of_cf4f0be4_gets_the_status_of_its_own_child(self):
+        file = self.world.write("alone.yml", "machines: {alone: {}}\n")
+        output = self.output("unshare", "--pid", "--kill-child", BUILD / "tests/compat/compat-own-children", file,
+                             "alone", self.world.folder / "alone.sock")
+        self.assertEqual(output, "7\n")
 
     def test_cpp_of_178577a(self):
         self.assertEqual(self.output(BUILD / "tests/compat/compat-client"), "42\nno-stock\nno-route\n")
