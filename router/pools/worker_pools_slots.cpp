@@ -308,9 +308,13 @@ std::vector<const Offer*> WorkerPools::free_slots(const PoolWorkers& workers, st
 
 // Returns nullptr if the job takes the first slot that it can get.
 JobSpread* WorkerPools::spread_for(const Pool& pool, std::size_t job, base::Instant now) {
+    // With a shorter timeout, a job can afford neither the wait nor a distant machine.
+    constexpr base::Duration timeout_min = 4 * JobSpread::job_wait_max;
     const PoolWorkers& workers = *pool.workers;
+    const WaitingQueue::Entry& entry = pool.unbound.entries()[job];
     if (workers.machines().size() < 2 || !workers.is_pool() ||
-        now - pool.unbound.entries()[job].since >= JobSpread::job_wait_max) {
+        now - entry.since >= JobSpread::job_wait_max ||
+        entry.transit.expires < entry.since + timeout_min) {
         return nullptr;
     }
     JobSpread& spread = keeper_.owned().spread_of(workers.service()->name);

@@ -110,6 +110,18 @@ TEST_SUITE("sim.spread") {
         }
     }
 
+    TEST_CASE("a job with a short timeout waits for no silent machine") {
+        FarFarm farm;
+        farm.world.pause(2, 1min);
+        farm.world.pause(3, 1min);
+        farm.submit();
+        CHECK(farm.all_begin_within(25ms));
+        farm.programs.at(4).request(
+            {.destination = "render", .number = ++farm.submitted, .timeout = 400ms},
+            [](const base::Error&) {});
+        CHECK(farm.all_begin_within(25ms));
+    }
+
     TEST_CASE("short jobs keep their rate") {
         FarFarm farm;
         farm.job_time = 1ms;
