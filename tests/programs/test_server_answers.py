@@ -7,6 +7,7 @@ import os
 import select
 import socket
 import threading
+import time
 import unittest
 
 from tests.fixtures.harness import stop_haproxy, until
@@ -22,8 +23,9 @@ def status(code):
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         self.server.hosts.add(self.headers["Host"])
+        self.server.probes += 1
+        time.sleep(self.server.seconds)
         if self.server.health is None:
-            self.server.probes += 1
             self.rfile.read()
         else:
             self.wfile.write(self.server.health)
@@ -33,6 +35,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.rfile.read(int(self.headers["Content-Length"]))
         self.server.posts.append(self.connection)
         self.server.gate.wait()
+        time.sleep(self.server.seconds)
         self.wfile.write(self.server.answer)
 
     def handle(self):
@@ -45,6 +48,7 @@ class ScriptedServers(ServerMesh):
         server = self.world.stack.enter_context(http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler))
         server.health, server.answer, server.address = health, answer, f"127.0.0.1:{server.server_port}"
         server.hosts, server.posts, server.probes, server.gate = set(), [], 0, threading.Event()
+        server.seconds = 0  # that each answer takes
         server.gate.set()
         self.world.in_background(server.serve_forever, 0.05)
         self.addCleanup(server.shutdown)
@@ -154,11 +158,18 @@ class Health(ScriptedServers):
     def test_http2_and_silence_pass_the_default_check_and_503_does_not(self):
         server = self.serve("--check", "interval=50ms timeout=200ms unhealthy=1", health=b"\0\0\0\4\0\0\0\0\0")
         self.ask_in_turn(1)
-        server.health = None
+        server.health, server.probes = None, 0
         until(lambda: server.probes > 2)
         self.are_served(self.ask())
         server.health = status(503)
         until(lambda: "status 503" in str(self.hub.ask("services")))
+
+    def test_a_slow_health_path_does_not_delay_every_request(self):
+        server = self.serve()
+        self.ask_in_turn(1)
+        server.seconds, server.probes = 0.3, 0
+        self.ask_in_turn(6)
+        self.assertLess(server.probes, 4)
 
     def test_the_whole_answer_counts(self):
         server = self.serve()

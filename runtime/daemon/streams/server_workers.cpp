@@ -54,6 +54,7 @@ public:
         }
         awaiting_probe_.push_back(std::move(then));
         if (!probe_) {
+            probed_at_ = carriers_.loop().now();
             probe_ = std::make_unique<HttpCall>(
                 carriers_.loop(),
                 HttpCall::Request{.server = endpoint_of(address_),
@@ -111,8 +112,11 @@ private:
     void on_probed(const base::Result<unsigned>& status) {
         const std::unique_ptr<HttpCall> ended = std::move(probe_);
         const std::vector<OnReady> waiting = std::exchange(awaiting_probe_, {});
-        // A server that is silent, or speaks only HTTP/2, is asked less often.
-        trusted_until_ = carriers_.loop().now() + std::chrono::milliseconds(status ? 100 : 10'000);
+        // A server that is slow, silent, or speaks only HTTP/2, is asked less often.
+        const base::Instant now = carriers_.loop().now();
+        trusted_until_ =
+            now + std::max<base::Duration>(10 * (now - probed_at_),
+                                           std::chrono::milliseconds(status ? 100 : 10'000));
         base::Result<void> ready;
         if (status && *status == 503) {
             ready = base::Error{"no-instance", "HTTP status 503 for " + health_path()};
@@ -348,6 +352,7 @@ private:
     services::Check check_;
     std::unique_ptr<HttpCall> probe_;
     std::vector<OnReady> awaiting_probe_;
+    base::Instant probed_at_{};
     base::Instant trusted_until_{};
     unsigned ignored_reads_ = 0;
     std::size_t refused_ = 0;  // until review() has reported them
