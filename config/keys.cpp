@@ -108,6 +108,8 @@ const std::vector<KeyTable>& tables() {
            "How many bytes of a pool's jobs a caller's router keeps while they have a slot."},
           {"spread", "`remote` or `all`", "`remote`",
            "With `all`, a pool's jobs don't prefer the workers of their caller's machine."},
+          {"queries", "`queued` or `direct`", "`queued`",
+           "With `direct`, a pool's servers get [queries](servers.md#a-chat-ui) without a slot."},
           {"domain", "a domain such as `web.example`", "none",
            "The service has this [name](names.md) in DNS, besides `NAME.mesh.internal`."},
           {"breaker", "a [breaker](#breakers)", "none",

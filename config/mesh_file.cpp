@@ -88,7 +88,7 @@ std::vector<Address> read_shared_seeds(const YamlNode& list, Problems& problems)
 
 void refuse_newer_options(const YamlNode& policy, Problems& problems) {
     for (const std::string option : {"outage_timeout", "wait", "lost_after", "reruns",
-                                     "run_timeout", "job_memory", "spread"}) {
+                                     "run_timeout", "job_memory", "spread", "queries"}) {
         if ((" " + policy.text).find(" " + option + "=") != std::string::npos) {
             problems.add(policy.place, "policy: write `" + option +
                                            "` as a key of its own, because older routers would "
@@ -99,9 +99,9 @@ void refuse_newer_options(const YamlNode& policy, Problems& problems) {
 
 void read_shared_policies(const YamlNode& list, MeshFile& file, Problems& problems) {
     const std::vector<std::string_view> keys = {
-        "name",       "policy",  "split",          "rules",      "breaker",
-        "retry",      "timeout", "outage_timeout", "domain",     "wait",
-        "lost_after", "reruns",  "run_timeout",    "job_memory", "spread"};
+        "name",        "policy",         "split",  "rules",  "breaker",    "retry",
+        "timeout",     "outage_timeout", "domain", "wait",   "lost_after", "reruns",
+        "run_timeout", "job_memory",     "spread", "queries"};
     YamlNode policies = list;  // without the keys that are refused
     for (YamlNode& item : policies.items) {
         check_shared_keys(Section(item, "a map with `name` and `policy`", problems), keys,

@@ -67,7 +67,7 @@ struct PolicyOption {
     bool needs_pool = false;
 };
 
-constexpr std::array<PolicyOption, 13> policy_options{{
+constexpr std::array<PolicyOption, 14> policy_options{{
     {"split", YamlNode::Kind::map, "a map such as `{v1: 80, v2: 20}`"},
     {"rules", YamlNode::Kind::sequence, "a list such as `[\"x-beta=yes:version=v2\"]`"},
     {"breaker", YamlNode::Kind::map, "a map such as `{errors: 5}`"},
@@ -80,6 +80,7 @@ constexpr std::array<PolicyOption, 13> policy_options{{
     {"run_timeout", YamlNode::Kind::scalar, "a duration such as `10m`", true},
     {"job_memory", YamlNode::Kind::scalar, "a size such as `4GiB`", true},
     {"spread", YamlNode::Kind::scalar, "`remote` or `all`", true},
+    {"queries", YamlNode::Kind::scalar, "`queued` or `direct`", true},
     {"domain", YamlNode::Kind::scalar, "a domain such as `web.example`"},
 }};
 

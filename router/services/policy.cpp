@@ -64,14 +64,16 @@ std::string newer_options(const Policy& policy, std::string_view before, std::st
     if (!policy.prefers_own_machine) {
         add("spread", "all");
     }
+    if (policy.has_direct_queries) {
+        add("queries", "direct");
+    }
     return text;
 }
 
 std::string with_unwrapped_options(std::string_view text) {
     std::string plain(text);
-    for (const char* option :
-         {"outage_timeout=", "wait=", "lost_after=", "reruns=", "run_timeout=", "job_memory=",
-          "spread="}) {
+    for (const char* option : {"outage_timeout=", "wait=", "lost_after=", "reruns=", "run_timeout=",
+                               "job_memory=", "spread=", "queries="}) {
         const std::size_t begin = plain.find(std::string(wrapper_begin) + option);
         if (const std::size_t end = plain.find(wrapper_end, begin); end != std::string::npos) {
             plain.erase(end, wrapper_end.size());
@@ -88,7 +90,7 @@ base::Error bad(std::string_view text) {
         "with uname, "
         "source, header:NAME or cookie:NAME, then split=…, rules=…, breaker=…, retry=…, "
         "timeout=…, outage_timeout=…, wait=…, lost_after=…, reruns=…, run_timeout=…, job_memory=…, "
-        "spread=… or "
+        "spread=…, queries=… or "
         "domain=…, not " +
             base::in_quotes(text)};
 }
@@ -206,6 +208,7 @@ std::string Policy::wire_text() const {
     rest.outage_timeout = rest.wait = rest.lost_after = rest.run_timeout = {};
     rest.job_memory = rest.reruns = 0;
     rest.prefers_own_machine = true;
+    rest.has_direct_queries = false;
     const std::size_t options_at = Policy{.kind = kind, .key = key, .header = header}.text().size();
     return rest.text().insert(options_at, newer_options(*this, wrapper_begin, wrapper_end));
 }
@@ -213,7 +216,8 @@ std::string Policy::wire_text() const {
 Result<void> Policy::set(std::string_view option, std::string_view value) {
     if (kind != Kind::pool && !value.empty() &&
         (option == "wait" || option == "lost_after" || option == "reruns" ||
-         option == "run_timeout" || option == "job_memory" || option == "spread")) {
+         option == "run_timeout" || option == "job_memory" || option == "spread" ||
+         option == "queries")) {
         return base::Error{"EINVAL", base::in_quotes(option) + " needs the policy `pool`, not " +
                                          base::in_quotes(names[static_cast<std::size_t>(kind)])};
     }
@@ -281,6 +285,12 @@ Result<void> Policy::set(std::string_view option, std::string_view value) {
                                "`spread` is `remote` or `all`, not " + base::in_quotes(value)};
         }
         prefers_own_machine = value != "all";
+    } else if (option == "queries") {
+        if (!value.empty() && value != "direct" && value != "queued") {
+            return base::Error{"EINVAL",
+                               "`queries` is `queued` or `direct`, not " + base::in_quotes(value)};
+        }
+        has_direct_queries = value == "direct";
     } else if (option == "domain") {
         if (!value.empty() && !is_domain(value)) {
             return base::Error{"EINVAL",
@@ -314,6 +324,7 @@ Result<Policy> parse_policy(std::string_view text, Policy otherwise) {
             otherwise.wait = otherwise.lost_after = otherwise.run_timeout = {};
             otherwise.job_memory = otherwise.reruns = 0;
             otherwise.prefers_own_machine = true;
+            otherwise.has_direct_queries = false;
         }
         if (otherwise.kind == Policy::Kind::sticky && !read_key(next_part(rest, " "), otherwise)) {
             return bad(text);

@@ -29,6 +29,7 @@
 //   run_timeout=10m      an attempt at a pool's job is lost when it has run this long
 //   job_memory=4GiB      a caller's router keeps this much of a pool's jobs that have a slot
 //   spread=all           a pool's jobs don't prefer the workers of their caller's machine
+//   queries=direct       a pool's servers get lists of models and health checks without a slot
 //   domain=web.example   the service has this name in DNS, too
 //   retry=attempts:3,budget:20%    a refused connection goes to another instance
 //   retry=on:5xx,timeout:1s        so does an HTTP request that fails, or takes longer
@@ -96,6 +97,7 @@ struct Policy {
     base::Duration run_timeout{};  // zero: none
     std::uint64_t job_memory = 0;  // zero: 128 times the setting `limits.queue`
     bool prefers_own_machine = true;
+    bool has_direct_queries = false;
 
     bool has_attempt_limits() const { return run_timeout > base::Duration{} || job_memory > 0; }
     bool has_job_options() const {

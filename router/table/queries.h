@@ -1,5 +1,5 @@
-// Queries: the lists of models and the health checks that a server with slots answers without a slot
-// (docs/servers.md). They take an ordinary byte stream.
+// Queries: the lists of models and the health checks that a server with slots answers without a slot,
+// if its pool has `queries=direct` (docs/servers.md). They take an ordinary byte stream.
 #pragma once
 
 #include "envelope/envelope.h"

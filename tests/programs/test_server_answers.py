@@ -77,7 +77,21 @@ class ScriptedServers(ServerMesh):
 
 
 class Slots(ScriptedServers):
+    def test_by_default_a_query_is_demand_and_waits_for_a_slot(self):
+        early = self.get("/v1/models")
+        self.have_to_wait(1)
+        server = self.serve()
+        self.are_served(early)
+        server.gate.clear()
+        running = self.ask()
+        until(lambda: server.posts)
+        query = self.get("/v1/models/a/generate")
+        self.have_to_wait(1)
+        server.gate.set()
+        self.are_served(running, query)
+
     def test_queries_need_no_slot_and_every_request_gets_the_servers_own_host(self):
+        self.pool("wait: 10m, queries: direct")
         ingress, folder = self.free_address(), self.world.folder / "i"
         self.addCleanup(stop_haproxy, folder)
         self.at_hub("ingress", self.world.write("routing.yml", 'routes: [{to: "mesh:llm"}]'), "--folder", folder,
@@ -100,9 +114,11 @@ class Slots(ScriptedServers):
         self.assertEqual(server.hosts, {server.address})
 
     def test_access_rules_apply_to_queries(self):
+        self.pool("queries: direct")
         self.serve()
         self.are_served(self.get("/health"))
-        self.succeeds(self.apply("services: [{name: llm, policy: pool}]\naccess: {llm: {call: [app]}}", "--yes"))
+        rules = "services: [{name: llm, policy: pool, queries: direct}]\naccess: {llm: {call: [app]}}"
+        self.succeeds(self.apply(rules, "--yes"))
         with self.assertRaises(ConnectionError):
             self.get("/health").getresponse()
         self.assertEqual(self.at("hub", "request", "llm", "--header", ":path=/health", stdin="").returncode, 6)
@@ -124,6 +140,7 @@ class Slots(ScriptedServers):
 
     @unittest.skipUnless(os.environ.get("JETWAY_LONG"), "it waits for 30 s")
     def test_a_patient_query_is_demand(self):
+        self.pool("wait: 10m, queries: direct")
         query = self.get("/v1/models")
         until(lambda: self.hub.ask("pools")["pools"][0]["waiting"], 60, every=0.5)
         self.serve(confined=True)

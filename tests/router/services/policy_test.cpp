@@ -85,6 +85,10 @@ TEST_SUITE("balance.policy") {
         CHECK(parse_policy(parse_policy("pool spread=all")->wire_text())->text() ==
               "pool spread=all");
         CHECK_FALSE(parse_policy("pool spread=yes"));
+        CHECK(parse_policy(parse_policy("pool queries=direct")->wire_text())->text() ==
+              "pool queries=direct");
+        CHECK_FALSE(parse_policy("pool queries=yes"));
+        CHECK_FALSE(parse_policy("nearest queries=direct"));
         for (const char* wrong : {"pool run_timeout=5", "pool job_memory=1kB", "pool job_memory=x",
                                   "nearest run_timeout=5s", "nearest job_memory=1GB"}) {
             CHECK_FALSE(parse_policy(wrong));
