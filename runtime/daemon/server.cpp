@@ -13,7 +13,6 @@
 #include "runtime/daemon/handover_file.h"
 #include "runtime/daemon/rights.h"
 #include "runtime/io/files/file.h"
-#include "runtime/io/sockets/interface_hosts.h"
 #include "runtime/io/tls/issuer.h"
 
 namespace jetway::daemon {
@@ -110,13 +109,10 @@ std::vector<std::string> excluded_instances(const router::Router& router) {
 }
 
 // A seed with this machine's host, if no such seed has an open port. A NAT or a proxy may forward
-// another port, so it counts only if a reload has closed the port, or if the host is an interface's.
+// another port, also at this machine, so it counts only if a reload has closed the port.
 std::optional<base::Address> seed_at_closed_port(
     const config::MachineConfig& machine, const io::Certificate& own,
     const std::vector<base::Address>& first_listeners) {
-    const bool is_behind_proxy = std::ranges::all_of(machine.listen, [](const base::Address& one) {
-        return one.is_websocket() || base::is_loopback_host(one.host);
-    });
     std::optional<base::Address> closed;
     for (const base::Address& seed : machine.seeds) {
         const auto has_host = [&seed](const auto& hosts) {
@@ -125,14 +121,13 @@ std::optional<base::Address> seed_at_closed_port(
         const auto has_port = [&seed](const std::vector<base::Address>& addresses) {
             return std::ranges::count(addresses, seed.port, &base::Address::port) > 0;
         };
-        const bool is_local = !is_behind_proxy && has_host(io::interface_hosts());
-        if (!is_local && !has_host(own.hosts) && !has_host(own.addresses)) {
+        if (!has_host(own.hosts) && !has_host(own.addresses)) {
             continue;
         }
         if (has_port(machine.listen) || has_port(machine.advertise)) {
             return std::nullopt;
         }
-        if (is_local || has_port(first_listeners)) {
+        if (has_port(first_listeners)) {
             closed = seed;
         }
     }

@@ -13,7 +13,8 @@ import struct
 import unittest
 
 from tests.fixtures.certificates import openssl
-from tests.fixtures.harness import BINARY, run_jetway, until
+from tests.fixtures.harness import BINARY, Netns, TestCase, run_jetway, until
+from tests.fixtures.mesh import Mesh
 from tests.fixtures.meshes.standby_mesh import StandbyMesh
 
 
@@ -179,3 +180,14 @@ class Advice(StandbyMesh):
         self.await_answer("job1")
         self.agent(self.fleet_token(), "job2")
         self.await_copy()
+
+
+@unittest.skipIf(WHY_NOT := Netns.why_not(), str(WHY_NOT))
+class ForwardedPort(TestCase):
+    def test_an_issuer_whose_own_machine_may_forward_the_port_raises_no_alarm(self):
+        network = Netns({"hub": "203.0.113.10"}, [])
+        self.world.stack.callback(network.close)
+        mesh = Mesh(self.world, network)
+        mesh.output("hub", "init", "--machine", "hub", "--address", "203.0.113.10:443", "--listen", "0.0.0.0:9001",
+                    "--file", mesh.file("hub"))
+        self.assertNotIn("tokens lead", str(mesh.start("hub").ask("status")))
