@@ -515,6 +515,13 @@ private:
         for (const RouterAnswers& router : routers_) {
             count.add(router.status);
         }
+        // Routers still offer a former CA's revocations, which a newer member refuses.
+        for (Finding& finding : found_) {
+            if (count.has_former() && finding.kind.starts_with("the revocation of ") &&
+                finding.kind.ends_with("by a CA that this router trusts")) {
+                finding.severity = Severity::note;
+            }
+        }
         const std::uint64_t most = count.expected();
         for (const RouterAnswers& router : routers_) {
             const std::uint64_t known = count.known(router.status);

@@ -46,7 +46,7 @@ std::vector<PoolTroubles::Trouble> PoolTroubles::of(const std::string& machine,
                 {name + " has refused its last " +
                      format_plural(number_at(worker, "failuresInRow"), "request") +
                      " with a status such as 403 or 404, so others are preferred: see whether "
-                     "it has the model, or needs --rewrite-host",
+                     "it has the model and the API key, or needs --rewrite-host",
                  false});
         }
     }

@@ -1,5 +1,6 @@
 // RevocationCount: how many revocations every router must have. Only the routers with the latest
-// horizon set that number, because the others still count revocations that have expired.
+// horizon set that number, because the others still count revocations that have expired. Agents
+// don't set it either, because they go on trusting a CA that has been replaced.
 #pragma once
 
 #include <algorithm>
@@ -13,13 +14,19 @@ namespace jetway::console {
 class RevocationCount {
 public:
     void add(const envelope::Json& status) {
-        best_ = std::max(best_, std::tuple(number_at(status, "revocationHorizonUnixMs"),
+        if (!status.is_object()) {
+            return;
+        }
+        has_former_ = has_former_ || number_at(status, "formerRevocations") > 0;
+        best_ = std::max(best_, std::tuple(!status.contains("agent"),
+                                           number_at(status, "revocationHorizonUnixMs"),
                                            trusted(status), status.contains("formerRevocations")));
     }
-    std::uint64_t expected() const { return std::get<1>(best_); }
+    std::uint64_t expected() const { return std::get<2>(best_); }
+    bool has_former() const { return has_former_; }
     // Routers up to 0.4.0 don't say how many of theirs are from a former CA, and so can't spread.
     std::uint64_t known(std::uint64_t all, std::uint64_t former) const {
-        return std::get<2>(best_) ? all - std::min(all, former) : all;
+        return std::get<3>(best_) ? all - std::min(all, former) : all;
     }
     std::uint64_t known(const envelope::Json& status) const {
         return known(number_at(status, "revocations"), number_at(status, "formerRevocations"));
@@ -31,7 +38,8 @@ private:
         return all - std::min(all, number_at(status, "formerRevocations"));
     }
 
-    std::tuple<std::uint64_t, std::uint64_t, bool> best_;
+    std::tuple<bool, std::uint64_t, std::uint64_t, bool> best_;
+    bool has_former_ = false;  // some router has revocations of a former CA
 };
 
 }  // namespace jetway::console

@@ -50,6 +50,26 @@ TEST_SUITE("console.doctor_fleet") {
         CHECK(examine({agent, {.machine = "second"}}).at(0).severity == Finding::Severity::note);
     }
 
+    TEST_CASE("the revocations of a replaced CA are no alarm, but a missing new one is") {
+        const auto status = [](unsigned all, unsigned former) {
+            return envelope::Json{{"revocations", all}, {"formerRevocations", former}};
+        };
+        RouterAnswers old_agent{.machine = worker(1), .status = status(2, 0)};
+        old_agent.status["agent"]["host"] = "rented";
+        RouterAnswers newcomer{.machine = "app", .status = status(1, 0)};
+        newcomer.events["events"][0] = {
+            {"level", "warning"},
+            {"event", base::event::limit_reached},
+            {"fields",
+             {{"limit", "records"},
+              {"why", "the revocation of ca is not signed by a CA that this router trusts"}}}};
+        const RouterAnswers hub{.machine = "hub", .status = status(2, 1)};
+        CHECK(examine({hub, old_agent, newcomer}).at(0).severity == Finding::Severity::note);
+        CHECK(examine({newcomer}).at(0).severity == Finding::Severity::warning);
+        newcomer.status = status(0, 0);
+        CHECK(examine({hub, old_agent, newcomer}).at(0).what.starts_with("it lacks 1 revocation"));
+    }
+
     TEST_CASE("a broken-off handshake is no finding where ephemeral members link") {
         const auto findings = [](unsigned links, const char* cause) {
             RouterAnswers hub{.machine = "hub"};
