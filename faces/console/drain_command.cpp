@@ -80,6 +80,11 @@ std::vector<std::string> warnings_of(const Json& answer, const std::string& mach
         warnings.push_back("the router of " + machine + " keeps " + format_plural(jobs, "job") +
                            " for a worker or a receiver, which only a quick restart would keep");
     }
+    if (const std::uint64_t unsent = number_at(answer, "unsentTopicMessages"); unsent > 0) {
+        warnings.push_back("subscribers still wait for " +
+                           format_plural(unsent, "published message") + " of " + machine +
+                           ", which a stop would lose: see `jetway topics`");
+    }
     return warnings;
 }
 

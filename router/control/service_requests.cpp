@@ -273,6 +273,7 @@ Json drain_state(const ServicesNow& here) {
             {"services", std::move(rows)},
             {"outgoingStreams", here.outgoing_streams()},
             {"waitingJobs", here.waiting_jobs},
+            {"unsentTopicMessages", here.unsent_topic_messages()},
             {"keepsRelaying", drains.keeps_relaying()},
             {"separated", groups.size() > 1 ? Json(groups) : Json::array()}};
 }

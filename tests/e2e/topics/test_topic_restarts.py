@@ -3,6 +3,7 @@
 import concurrent.futures
 import contextlib
 import os
+import signal
 import threading
 import unittest
 
@@ -104,6 +105,22 @@ class Drains(Line):
             self.succeeds(self.at(machine, "drain", "--all", "--undo"))
             for subscription in self.both:
                 self.assertEqual(subscription.get(TIMEOUT).data, f"{machine} is drained")
+
+    def test_a_drain_warns_of_messages_that_a_stop_would_lose(self):
+        recorder = self.client("viewer").subscribe("logs", direct=True)
+        publish_all(self.camera, "logs", ["first"])
+        self.assertEqual(recorder.get(TIMEOUT).data, "first")
+        drain = ("camera", "drain", "--all", "--quiet", "10ms")
+        self.routers["viewer"].signal(signal.SIGSTOP)
+        try:
+            publish_all(self.camera, "logs", ["last"])
+            done = self.at(*drain)
+        finally:
+            self.routers["viewer"].signal(signal.SIGCONT)
+        self.assertIn("which a stop would lose", done.stderr)
+        self.assertNotIn("without losing messages", done.stdout)
+        self.assertEqual(recorder.get(TIMEOUT).data, "last")
+        until(lambda: "without losing messages" in self.at(*drain).stdout, what="a drain without a warning")
 
 
 class LeavingAgent(TopicMesh):
