@@ -31,8 +31,8 @@ struct MapMessage {
     bool is_kept = false;
     bool is_paced = false;
     bool wants_folder = false;
-    std::uint64_t run_timeout_ms = 0;
     bool may_send = false;
+    std::uint64_t run_timeout_ms = 0;
     std::string resumed_key{};
     std::uint64_t offset = 0;
 
@@ -44,8 +44,8 @@ struct MapMessage {
     bool is_failing = false;
     bool has_started = false;
     bool is_resumed = false;
-    std::uint64_t received = 0;
     bool is_unfit = false;
+    std::uint64_t received = 0;
     std::string left_behind{};
 
     static std::optional<MapMessage> read(base::ByteView value);

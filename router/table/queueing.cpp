@@ -26,8 +26,10 @@ Queueing queueing_of(const ServiceEntry* service, const services::Policy* policy
         return Queueing::none;
     }
     bool may_get_servers = policy->wait > base::Duration{};
-    for (const Offer& offer :
-         service != nullptr ? std::span(service->offers) : std::span<const Offer>()) {
+    if (service == nullptr) {
+        return may_get_servers ? Queueing::undecided : Queueing::none;
+    }
+    for (const Offer& offer : service->offers) {
         if (!is_pooled(offer)) {
             may_get_servers = may_get_servers && !offer.up() && offer.reach == nullptr;
         } else if (offer.takes == Takes::streams) {

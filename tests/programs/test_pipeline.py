@@ -7,7 +7,7 @@ import subprocess
 import unittest
 
 from tests.fixtures.harness import ROOT
-from tests.fixtures.meshes.square import BINARY, SLOW, Netns, TestCase, until
+from tests.fixtures.meshes.square import BINARY, SLOW, Netns, TestCase, time_limit, until
 from tests.fixtures.programs.browser import WHY_NOT, Browser
 
 PIPELINE = ROOT / "deploy/pipeline"
@@ -41,7 +41,9 @@ class Pipeline(TestCase):
         return process
 
     def assert_complete(self, process):
-        said = process.communicate(timeout=50 * SLOW)[0]
+        # On a busy host, a backlog of frames is left. The deadline doesn't count the wait for a processor.
+        until(lambda: process.poll() is not None, 50, "the end of the recording", every=0.1)
+        said = process.stdout.read()
         self.assertEqual(process.returncode, 0)
         frames = subprocess.check_output(["ffprobe", "-v", "error", "-count_frames", "-of", "csv=p=0", "-show_entries",
                                           "stream=nb_read_frames", self.video], text=True)
