@@ -10,7 +10,7 @@ import threading
 import time
 import unittest
 
-from tests.fixtures.harness import stop_haproxy, until
+from tests.fixtures.harness import until
 from tests.programs.test_server_pools import ServerMesh
 
 GOOD = b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n[DONE]"
@@ -93,7 +93,7 @@ class Slots(ScriptedServers):
     def test_queries_need_no_slot_and_every_request_gets_the_servers_own_host(self):
         self.pool("wait: 10m, queries: direct")
         ingress, folder = self.free_address(), self.world.folder / "i"
-        self.addCleanup(stop_haproxy, folder)
+        self.world.ingress_folders.append(folder)
         self.at_hub("ingress", self.world.write("routing.yml", 'routes: [{to: "mesh:llm"}]'), "--folder", folder,
                     "--listen", f"http://{ingress}")
         early, job = self.get("/v1/models"), self.ask()

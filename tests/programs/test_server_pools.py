@@ -8,7 +8,7 @@ import socket
 import sys
 
 from tests.e2e.agents.test_agent import AgentMesh
-from tests.fixtures.harness import BINARY, ROOT, stop_haproxy, until
+from tests.fixtures.harness import BINARY, ROOT, until
 from tests.fixtures.programs.tcp_service import Service, echo
 
 MODEL = [sys.executable, "-B", ROOT / "tests/fixtures/programs/model_server.py"]
@@ -132,7 +132,7 @@ class Queue(ServerMesh):
 class Ends(ServerMesh):
     def test_a_client_that_hangs_up_leaves_the_queue_or_its_slot_also_at_the_ingress(self):
         ingress, folder = self.free_address(), self.world.folder / "i"
-        self.addCleanup(stop_haproxy, folder)
+        self.world.ingress_folders.append(folder)
         self.at_hub("ingress", self.world.write("routing.yml", 'routes: [{to: "mesh:llm"}]'), "--folder", folder,
                     "--listen", f"http://{ingress}")
         early = until(lambda: self.ask(ingress), 20, every=0.1)
