@@ -7,7 +7,7 @@ import subprocess
 import unittest
 
 from tests.fixtures.harness import ROOT
-from tests.fixtures.meshes.square import BINARY, SLOW, Netns, TestCase, time_limit, until
+from tests.fixtures.meshes.square import BINARY, Netns, TestCase, until
 from tests.fixtures.programs.browser import WHY_NOT, Browser
 
 PIPELINE = ROOT / "deploy/pipeline"
