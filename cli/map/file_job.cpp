@@ -89,9 +89,8 @@ void FileJob::introduce(bool is_idle) {
 
 void FileJob::on_message(const MapMessage& message) {
     active_at_ = worker_.loop.now();
-    if (message.may_send) {
-        item_.is_paced = false;
-        channel_->pause_at(UINT64_MAX);
+    if (message.until > 0) {
+        channel_->pause_at(message.until);
     }
     if (phase_ == Phase::empty) {
         item_ = message;
@@ -167,14 +166,20 @@ void FileJob::on_content(base::ByteView bytes, bool is_last) {
     }
     const base::Instant now = worker_.loop.now();
     received_ += item_.size > 0 ? bytes.size() : 0;
-    if (item_.has_acks && received_ > 0 &&
-        (is_last || now >= acknowledged_at_ + item_ack_interval)) {
-        acknowledged_at_ = now;
-        channel_->send({.received = received_});
+    if (item_.has_acks && received_ > 0) {
+        is_last ? acknowledge() : ack_timer_.set(acknowledged_at_ + item_ack_interval);
     }
     if (is_last) {
         worker_.receive_time = now - since_;
         enter(Phase::ready);
+    }
+}
+
+void FileJob::acknowledge() {
+    ack_timer_.set(base::never);
+    if (phase_ == Phase::receiving) {
+        acknowledged_at_ = worker_.loop.now();
+        channel_->send({.received = received_});
     }
 }
 

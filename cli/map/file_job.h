@@ -63,6 +63,7 @@ private:
     void on_message(const MapMessage& message);
     void open_input();
     void on_content(base::ByteView bytes, bool is_last);
+    void acknowledge();
     void on_end();
     void on_closed(const base::Error& why);
     void on_exit(const base::Result<base::Bytes>& result);
@@ -98,6 +99,7 @@ private:
     std::unique_ptr<MapChannel> channel_;  // after an outage, it is closed
     std::optional<JobFiles> files_;
     std::optional<io::Background<SentFile>> packing_;
+    io::Timer ack_timer_{worker_.loop, [this] { acknowledge(); }};
 };
 
 }  // namespace jetway::cli

@@ -66,7 +66,8 @@ int FileJobs::count(Phase first, Phase last) const {
     }));
 }
 
-// Short commands need several inputs ahead, because a call takes round trips to begin.
+// Short commands need several inputs ahead, because a call takes round trips to begin. A slow upload
+// adds up to two more.
 int FileJobs::wanted_slots() const {
     constexpr base::Duration lead_time = std::chrono::milliseconds(500);
     constexpr std::int64_t ahead_max = 32;
@@ -74,7 +75,8 @@ int FileJobs::wanted_slots() const {
     const std::int64_t more =
         count(Phase::empty, Phase::sending) == 0 || run_time == base::Duration{}
             ? 0
-            : lead_time / run_time + (2 * (worker_.receive_time + lead_time) > run_time ? 1 : 0);
+            : lead_time / run_time +
+                  std::min<std::int64_t>(2, 2 * (worker_.receive_time + lead_time) / run_time);
     const int ahead = options_.jobs + static_cast<int>(std::min(more * options_.jobs, ahead_max));
     // Outputs must not pile up before a slow line.
     return ahead + std::min(count(Phase::running, Phase::sending), options_.jobs + ahead);

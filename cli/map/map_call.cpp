@@ -146,7 +146,7 @@ void MapCall::review() {
 
 // --- The input
 
-void MapCall::give(MapTask next) {
+void MapCall::give(MapTask next, const Transfer& admitted) {
     const MapOptions& options = caller_.options;
     const MapInput& input = task.emplace(std::move(next)).input;
     enter(Phase::working);
@@ -183,7 +183,12 @@ void MapCall::give(MapTask next) {
     } else {
         item.content.assign(line.begin(), line.end());
     }
-    upload = {.size = item.size, .moved_at = since};
+    // An older worker reports its progress only when more bytes come, so a pause could last forever.
+    upload = {.size = item.size,
+              .allowed = is_kept ? std::min(admitted.allowed, item.size) : item.size,
+              .turn = admitted.turn,
+              .moved_at = since};
+    pace();
     channel_->send(item);
     channel_->send_file(input_, 0);
     if (!is_kept) {
@@ -201,7 +206,8 @@ void MapCall::on_message(const MapMessage& message) {
                    : channel_->send({.resumed_key = greeting_.key, .offset = download.arrived});
     } else if (phase == Phase::resuming) {
         channel_->send_file(input_, std::min(message.received, input_.size));
-        may_download_ = false;
+        upload.allowed = std::min(upload.size, std::max(upload.allowed, message.received));
+        upload_paused_at_ = 0;
         enter(Phase::working);
     } else if (phase == Phase::working && upload.arrived == 0 && !message.is_idle &&
                greeting_.has_acks && error.code.empty()) {
@@ -229,6 +235,9 @@ void MapCall::on_result(const MapMessage& message) {
     result.left_behind = message.left_behind;
     download.size = download.arrived + message.size + message.content.size();
     download.moved_at = caller_.loop.now();
+    download.allowed = download_paused_at_ =
+        greeting_.key.empty() ? download.size
+                              : std::min(download.size, download.arrived + unpaced_bytes);
     act_at_ = download.moved_at + awake_sign_interval;
     if (task->input.output.empty() || message.size <= unpaced_bytes) {
         return;
@@ -245,15 +254,13 @@ void MapCall::on_result(const MapMessage& message) {
     }
 }
 
-bool MapCall::awaits_turn() const {
-    return phase == Phase::working && !greeting_.key.empty() && !may_download_ &&
-           download.size > unpaced_bytes;
-}
-
-void MapCall::allow_download() {
-    may_download_ = true;
-    download.moved_at = caller_.loop.now();
-    channel_->send({.may_send = true});
+void MapCall::pace() {
+    if (std::exchange(upload_paused_at_, upload.allowed) != upload.allowed) {
+        channel_->pause_at(upload.allowed);
+    }
+    if (std::exchange(download_paused_at_, download.allowed) != download.allowed) {
+        channel_->send({.until = download.allowed});
+    }
 }
 
 void MapCall::on_content(base::ByteView bytes, bool is_last) {
@@ -263,6 +270,9 @@ void MapCall::on_content(base::ByteView bytes, bool is_last) {
     }
     download.arrived += bytes.size();
     download.moved_at = caller_.heard_at = caller_.loop.now();
+    if (!greeting_.key.empty() && download.size > unpaced_bytes) {
+        caller_.on_change();  // the window has room again
+    }
     if (is_last) {
         channel_->end();
         if (const std::string stamp = stamp_of(task->input, caller_.options);

@@ -9,6 +9,7 @@
 #include "cli/map/map_channel.h"
 #include "cli/map/map_report.h"
 #include "cli/map/output_file.h"
+#include "cli/map/transfer_turns.h"
 #include "runtime/client/service_dialler.h"
 #include "runtime/io/loop/background.h"
 
@@ -33,12 +34,6 @@ public:
     using Ending = services::MapRule::Ending;
     // What has gone wrong at this end, if anything.
     enum class Trouble : std::uint8_t { none, input_changed, of_this_input, of_all_outputs };
-    struct Transfer {
-        std::uint64_t size = 0;
-        std::uint64_t arrived = 0;
-        std::uint64_t counted = 0;  // by the owner
-        base::Instant moved_at{};
-    };
 
     // `backlog` counts the inputs that have no call yet.
     MapCall(MapCaller& caller, std::uint64_t backlog);
@@ -46,14 +41,15 @@ public:
     MapCall(const MapCall&) = delete;
     MapCall& operator=(const MapCall&) = delete;
 
-    void give(MapTask next);
+    // `admitted` is the upload, with its turn.
+    void give(MapTask next, const Transfer& admitted);
     // Ends it without a result.
     void abandon() { end(Ending::returned, {}); }
     void give_up_resuming() { lose(error); }
     // A library's worker begins at once, and says nothing.
     bool reports_start() const { return !is_idle || !greeting_.key.empty(); }
-    bool awaits_turn() const;  // of its download
-    void allow_download();
+    // Lets both transfers go on to where they are `allowed`.
+    void pace();
     // Call it several times a second.
     void review();
 
@@ -100,7 +96,8 @@ private:
     MapMessage greeting_;
     bool has_joined_ = false;
     bool may_call_worker_ = true;
-    bool may_download_ = false;
+    std::uint64_t upload_paused_at_ = 0;
+    std::uint64_t download_paused_at_ = 0;
     base::Instant act_at_{};  // of the next try to resume, or the next sign of life
     std::string stamp_;
     SentFile input_;

@@ -27,7 +27,7 @@ const auto& plain_map_fields() {
         {"paced", &MapMessage::is_paced},
         {"folder", &MapMessage::wants_folder},
         {"runTimeoutMs", &MapMessage::run_timeout_ms},
-        {"go", &MapMessage::may_send},
+        {"until", &MapMessage::until},
         {"resume", &MapMessage::resumed_key},
         {"offset", &MapMessage::offset},
         {"host", &MapMessage::host},

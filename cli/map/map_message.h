@@ -31,7 +31,7 @@ struct MapMessage {
     bool is_kept = false;
     bool is_paced = false;
     bool wants_folder = false;
-    bool may_send = false;
+    std::uint64_t until = 0;  // so many bytes of a paced result may be sent
     std::uint64_t run_timeout_ms = 0;
     std::string resumed_key{};
     std::uint64_t offset = 0;

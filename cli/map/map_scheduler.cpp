@@ -111,27 +111,25 @@ void MapScheduler::review_line() {
             : std::min<base::Duration>(caller_.round_trip, std::chrono::seconds(1));
     for (const auto& [turns, direction] :
          {std::pair(&uploads_, &MapCall::upload), std::pair(&downloads_, &MapCall::download)}) {
-        TransferTurns::Active active;
+        std::vector<Transfer*> unfinished;
         for (MapCall& call : calls_) {
-            MapCall::Transfer& transfer = call.*direction;
+            Transfer& transfer = call.*direction;
             const std::uint64_t arrived =
                 transfer.arrived - std::exchange(transfer.counted, transfer.arrived);
             turns->on_arrived(arrived);
             bytes_ += arrived;
-            if (call.phase == Phase::working && transfer.arrived < transfer.size &&
-                !call.awaits_turn() &&
-                now < transfer.moved_at + std::chrono::seconds(2) + 4 * round_trip) {
-                ++active.count;
-                active.bytes_left += transfer.size - transfer.arrived;
+            if (call.phase == Phase::working && transfer.arrived < transfer.size) {
+                unfinished.push_back(&transfer);
             }
         }
-        turns->review(active, round_trip, now);
+        turns->review(std::move(unfinished), round_trip, now);
     }
     for (MapCall& call : calls_) {
-        if (call.awaits_turn()) {
-            downloads_.admit(call.download.size - call.download.arrived)
-                ? call.allow_download()
-                : void(line_limited_at_ = now);
+        if (call.phase == Phase::working) {
+            call.pace();
+            const bool awaits_turn =
+                call.download.turn == 0 && call.download.allowed < call.download.size;
+            line_limited_at_ = awaits_turn ? now : line_limited_at_;
         }
     }
 }
@@ -203,10 +201,10 @@ void MapScheduler::employ(MapCall& call) {
                           next->input.size > unpaced_bytes && now < call.since + 500ms &&
                           unsent() <= count(Phase::working) / 2;
     if (next != queue_.end() && !is_early) {
-        if (uploads_.admit(next->input.size)) {
+        if (const Transfer upload = uploads_.admit(next->input.size, now); upload.turn != 0) {
             starts_.push_back(now);
             caller_.rule.on_placed(next->item, call.worker);
-            call.give(std::move(*next));
+            call.give(std::move(*next), upload);
             queue_.erase(next);
             return refill();
         }

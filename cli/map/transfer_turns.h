@@ -1,38 +1,49 @@
-// TransferTurns: decides when the next file of a map may begin to cross the line, in one direction.
-// It does no I/O.
+// TransferTurns: shares the caller's line among the files of a map, in one direction. It does no I/O.
 //
-// Files that share a line finish sooner one after another. But the limit may be one worker's line, and
-// not the caller's. So it sometimes tries twice as many at once, and keeps that if the rate grows.
+// Each worker has its own TCP connection. If several of them fill one line, they overflow its queue,
+// and some fall to a fraction of its rate. So all files share one window of bytes that are under way,
+// and the oldest file gets it first. The next one begins with what that one leaves.
+//
+// But the limit may be one worker's line, and not the caller's. So it sometimes divides the window
+// among twice as many files, and keeps that if the rate grows.
 #pragma once
 
 #include <cstdint>
+#include <vector>
 
 #include "base/time.h"
 
 namespace jetway::cli {
 
+struct Transfer {
+    std::uint64_t size = 0;
+    std::uint64_t allowed = 0;  // its sender pauses there
+    std::uint64_t arrived = 0;
+    std::uint64_t counted = 0;  // by the owner
+    std::uint64_t turn = 0;     // its place in the order; 0 while it waits for one
+    base::Instant moved_at{};
+};
+
 class TransferTurns {
 public:
-    // The transfers that make progress.
-    struct Active {
-        std::size_t count = 0;
-        std::uint64_t bytes_left = 0;
-    };
-
     void on_arrived(std::uint64_t bytes) { arrived_ += bytes; }
-    // Call it before each series of admit().
-    void review(const Active& active, base::Duration round_trip, base::Instant now);
-    // Returns true if a transfer of this size may begin, and counts it.
-    bool admit(std::uint64_t bytes);
+    // Raises `allowed` of these unfinished transfers. Call it before each series of admit().
+    void review(std::vector<Transfer*> transfers, base::Duration round_trip, base::Instant now);
+    // Returns the transfer of a new file, which has no turn if it must wait.
+    Transfer admit(std::uint64_t size, base::Instant now);
 
 private:
+    void measure(bool is_idle, base::Duration round_trip, base::Instant now);
     void end_period(double rate);
+    void extend(Transfer& transfer, base::Instant now);
+    std::uint64_t share_of(const Transfer& transfer) const;
 
-    Active active_;
-    std::size_t width_ = 1;         // so many may be active in any case
+    std::size_t width_ = 1;         // so many files divide the window
     std::size_t width_before_ = 0;  // during a trial
-    std::uint64_t lead_bytes_ = 0;  // with fewer bytes left, the line would run empty
-    double rate_ = 0;               // bytes a second
+    std::uint64_t window_ = 0;
+    std::uint64_t room_ = 0;  // in the window
+    std::uint64_t turns_ = 0;
+    double rate_ = 0;  // bytes a second
     base::Instant period_began_ = base::never;
     std::uint64_t arrived_ = 0;
     bool has_refused_ = false;

@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
+#include <list>
 #include <vector>
 
 #include "cli/map/disk.h"
@@ -29,38 +30,57 @@ struct PackedFolder {
 struct TurnsOutcome {
     int files = 0;
     std::size_t active_max = 0;
+    std::uint64_t under_way_max = 0;
 };
 
-// Sends files of 10 MB for 200 s, through a line of 1 MB/s.
-TurnsOutcome send_in_turns(std::uint64_t worker_bytes_per_second) {
-    constexpr std::uint64_t size = 10'000'000;
+// Sends files for 200 s, through a line of 1 MB/s.
+TurnsOutcome send_in_turns(std::uint64_t size, std::uint64_t worker_bytes_per_second) {
     TransferTurns turns;
     TurnsOutcome outcome;
-    std::vector<std::uint64_t> all;
-    for (int tick = 0; tick < 2'000; ++tick) {
-        std::uint64_t bytes_left = 0;
-        for (std::uint64_t& left : all) {
-            const std::uint64_t step =
-                std::min<std::uint64_t>({left, 100'000 / all.size(), worker_bytes_per_second / 10});
+    std::list<Transfer> all;
+    for (int tick = 0; tick < 4'000; ++tick) {
+        const base::Instant now(std::chrono::milliseconds(50 * tick));
+        std::vector<Transfer*> unfinished;
+        std::uint64_t line = 50'000;
+        std::size_t senders = all.size();
+        for (Transfer& one : all) {
+            const std::uint64_t step = std::min(
+                {one.allowed - one.arrived, line / senders--, worker_bytes_per_second / 20});
+            line -= step;
+            one.arrived += step;
+            one.moved_at = step > 0 ? now : one.moved_at;
             turns.on_arrived(step);
-            bytes_left += left -= step;
+            if (one.arrived < size) {
+                unfinished.push_back(&one);
+            }
         }
-        outcome.files += static_cast<int>(std::erase(all, 0U));
-        turns.review({all.size(), bytes_left}, std::chrono::milliseconds(50),
-                     base::Instant(std::chrono::milliseconds(100 * tick)));
-        while (turns.admit(size)) {
-            all.push_back(size);
+        outcome.files += static_cast<int>(
+            std::erase_if(all, [](const Transfer& one) { return one.arrived == one.size; }));
+        turns.review(unfinished, std::chrono::milliseconds(50), now);
+        for (Transfer next; (next = turns.admit(size, now)).turn != 0;) {
+            all.push_back(next);
+        }
+        std::uint64_t under_way = 0;
+        for (const Transfer& one : all) {
+            under_way += one.allowed - one.arrived;
         }
         outcome.active_max = std::max(outcome.active_max, all.size());
+        outcome.under_way_max = std::max(outcome.under_way_max, under_way);
     }
     return outcome;
 }
 
 TEST_SUITE("map") {
     TEST_CASE("files take turns on the caller's line, but not on the workers' lines") {
-        CHECK(send_in_turns(10'000'000).active_max <= 2);
-        CHECK(send_in_turns(10'000'000).files >= 18);
-        CHECK(send_in_turns(130'000).files >= 14);
+        CHECK(send_in_turns(10'000'000, 10'000'000).active_max <= 2);
+        CHECK(send_in_turns(10'000'000, 10'000'000).files >= 18);
+        CHECK(send_in_turns(10'000'000, 130'000).files >= 14);
+    }
+
+    TEST_CASE("small files fill the line, and together have less than 0.3 s under way") {
+        const TurnsOutcome outcome = send_in_turns(400'000, 10'000'000);
+        CHECK(outcome.files >= 490);
+        CHECK(outcome.under_way_max < 300'000);
     }
 
     TEST_CASE("no name in a worker's folder leads out of it") {
