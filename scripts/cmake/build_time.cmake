@@ -11,8 +11,9 @@ if(NOT JETWAY_CCACHE)
   set(JETWAY_CCACHE OFF CACHE FILEPATH "the compiler cache, or OFF" FORCE)
 elseif(NOT CMAKE_CXX_COMPILER_LAUNCHER)
   # With the base directory, ccache makes all paths relative, so that other clones hit the cache.
-  # Precompiled headers need the sloppiness. In the depend mode, a miss costs no run of the preprocessor.
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_DEPEND=1
+  # Precompiled headers need the sloppiness. The depend mode would miss in another clone, because the source
+  # of a unity build includes its files by their absolute paths.
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1
     CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime ${JETWAY_CCACHE})
   set(CMAKE_C_COMPILER_LAUNCHER ${CMAKE_CXX_COMPILER_LAUNCHER})
   add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,GNU>:-fpch-preprocess>
