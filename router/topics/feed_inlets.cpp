@@ -39,8 +39,11 @@ void FeedInlet::cancel(std::uint64_t want) {
 }
 
 // A want ages on its way. So it asks for a little more, and loses nothing that is published meanwhile.
+// The first wants need less, because the other end counts their age from the opening of the feed.
 void FeedInlet::send_wants() {
-    const base::Duration travel_time = std::min(*stream_.opened_at - began_at_, travel_time_max);
+    const base::Duration travel_time =
+        wants_sent_ == 0 ? std::min(*stream_.opened_at - began_at_, travel_time_max)
+                         : travel_time_max;
     for (auto at = wants_.upper_bound(std::exchange(wants_sent_, want_count_)); at != wants_.end();
          ++at) {
         const Start start = at->second->resume_at();

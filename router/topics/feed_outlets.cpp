@@ -130,7 +130,11 @@ private:
                                "a protected feed carries only its machine's own topics"};
         }
         const Interest interest{std::string(want.source), std::string(want.topic), is_latest_};
-        const Start start{want.incarnation, want.number, time_before(context_.now, want.age_ms)};
+        // The first wants were written after this end had accepted the feed, however late they come.
+        first_wants_at_ = std::min(first_wants_at_, context_.now);
+        const base::Instant written_at =
+            first_wants_at_ == context_.now ? accepted_at_ : context_.now;
+        const Start start{want.incarnation, want.number, time_before(written_at, want.age_ms)};
         const base::Result<std::shared_ptr<Flow>> flow =
             want.source == here ? all_.publications_.flow(interest.filter, is_latest_)
                                 : all_.sources_.for_feed(interest, start);
@@ -156,6 +160,8 @@ private:
     std::uint64_t number_;
     Quota::Lease lease_;
     ReaderId last_want_ = 0;
+    base::Instant accepted_at_ = context_.now;
+    base::Instant first_wants_at_ = base::never;
     Record record_{.verb = Record::Verb::message};
 };
 

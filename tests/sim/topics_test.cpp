@@ -109,6 +109,30 @@ TEST_SUITE("sim.topics") {
         }
     }
 
+    TEST_CASE("the first message comes, also if its source pauses while the want is on its way") {
+        for (const bool has_feed : {false, true}) {
+            for (int delay_ms = 0; delay_ms < 12; ++delay_ms) {
+                CAPTURE(has_feed);
+                CAPTURE(delay_ms);
+                Mesh mesh(Scenario::linked(2, {{1, 0}}));
+                TopicClient& camera = mesh.publisher(0);
+                camera.publish("video/yard");
+                if (has_feed) {
+                    mesh.viewer(1, {"video/yard"});
+                }
+                mesh.pass(seconds(2));
+                Viewer& recorder = mesh.viewers.emplace_back(mesh.world, 1);
+                recorder.client.subscribe({"video/door"});
+                mesh.pass(std::chrono::microseconds(100));
+                camera.publish("video/door");
+                mesh.pass(std::chrono::microseconds(100) + milliseconds(delay_ms));
+                mesh.world.pause(0, milliseconds(has_feed ? 400 : 900));
+                mesh.pass(seconds(3));
+                CHECK(recorder.has_all("video/door", 1));
+            }
+        }
+    }
+
     TEST_CASE("no message is lost or repeated on the way") {
         Topology topology = Scenario::linked(4, {{1, 0}, {2, 0}, {3, 1}, {3, 2}});
         topology.links[3].cost_at_a = 5;
