@@ -130,7 +130,7 @@ Json pools_json(const RouterState& router, std::string_view service) {
                  {"slots", own_slots},
                  {"busy", worker.busy},
                  {"oldestJobMs", age_ms(worker.oldest_job)},
-                 {"finished", record.finished},
+                 {"finished", record.finished + record.unjudged},
                  {"failed", record.failed},
                  {"hung", worker.hung},
                  {"failuresInRow", record.failures_in_row},

@@ -55,6 +55,7 @@ void WorkerRecords::on_success(const Worker& worker, base::Instant now) {
     }
     record = {.finished = record.finished + 1,
               .failed = record.failed,
+              .unjudged = record.unjudged,
               .last_start = record.last_start,
               .success_at = now};
 }
@@ -89,9 +90,12 @@ void WorkerRecords::on_server_error(const Worker& worker, std::string_view code,
             (record.finished == 0 || record.failures_in_row >= 2 * failures_in_row_min)) {
             changes_[worker] = record.is_failing = true;
         }
-    } else if (record.trials > 0) {  // that trial has shown nothing
-        --record.trials;
-        record.trial_at = std::min(record.trial_at, now + first_trial_delay);
+    } else {
+        record.unjudged += code.starts_with("http-") ? 1U : 0U;
+        if (record.trials > 0) {  // that trial has shown nothing
+            --record.trials;
+            record.trial_at = std::min(record.trial_at, now + first_trial_delay);
+        }
     }
 }
 

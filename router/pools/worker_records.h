@@ -20,6 +20,7 @@ public:
     struct Record {
         std::uint64_t finished = 0;  // without a failure
         std::uint64_t failed = 0;
+        std::uint64_t unjudged = 0;    // it has ended, but says nothing about its server
         std::uint64_t last_start = 0;  // its number among the starts of all workers
         std::uint64_t failures_in_row = 0;
         std::uint32_t trials = 0;

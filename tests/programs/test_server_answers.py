@@ -193,7 +193,7 @@ class Health(ScriptedServers):
         for answer, failed in (status(400), 0), (b"HTTP/1.1 100 X\r\n\r\n" + status(500), 1), (GOOD[:-1], 2), (b"", 3):
             server.answer = answer
             self.ask_in_turn(1)
-            self.assertEqual([(one["finished"], one["failed"]) for one in self.workers()], [(0, failed)])
+            self.assertEqual([(one["finished"], one["failed"]) for one in self.workers()], [(1, failed)])
         server.answer = status(500)
         self.assertIn("http-500", self.at("hub", "request", "llm", "1").stderr)
         self.assertEqual(self.workers()[0]["failed"], 4)

@@ -258,7 +258,8 @@ private:
             trusted_until_ = {};
         } else if (exchange.awaits_request() || (exchange.awaits_response() && status == 0) ||
                    (exchange.only_reads() && (status == 404 || ignored_reads_ > 0))) {
-            job.outcome = base::Error{"cancelled", "the request says nothing about the server"};
+            job.outcome = base::Error{status == 0 ? "cancelled" : "http-unjudged",
+                                      "the request says nothing about the server"};
             ignored_reads_ -= ignored_reads_ > 0 ? 1U : 0U;
             return;
         } else if (status >= 400) {
