@@ -398,10 +398,11 @@ base::Result<void> StreamEnds::admit_to_instance(StreamEnd& end,
             std::string(not_reached_code),
             "`" + use.service + "` at " + of_.options.machine + " is not the primary"};
     }
-    incoming.is_query =
-        request.is_query && instance->where.scheme == envelope::InstanceAddress::Scheme::http;
+    const services::Policy* pool = of_.calls.pools().policy_of(use.service);
+    incoming.is_query = request.is_query && pool != nullptr && pool->has_direct_queries &&
+                        instance->where.scheme == envelope::InstanceAddress::Scheme::http;
     if (request.port == 0 && !incoming.is_query && services::slots_of(instance->service) > 0 &&
-        of_.calls.pools().policy_of(use.service) != nullptr) {
+        pool != nullptr) {
         log_.note_refused();
         return base::Error{
             std::string(not_reached_code),
