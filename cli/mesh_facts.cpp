@@ -135,6 +135,12 @@ base::Result<MeshFacts> read_mesh_facts(client::Client& router, base::Duration t
     }
     MeshFacts facts;
     add_graph_facts(facts, answers["graph"]);
+    // A router before 0.5.0 refuses this request.
+    if (const auto topics = client::control(router, {"topics", nullptr, {}}, timeout)) {
+        for (const envelope::Json& row : console::list_at(*topics, "publishers")) {
+            facts.topic_names.insert(console::text_at(row, "name"));
+        }
+    }
     for (const envelope::Json& row : console::list_at(answers["certificates"], "issued")) {
         facts.offline.insert(console::text_at(row, "machineId"));
     }

@@ -26,6 +26,7 @@ struct MeshFacts {
     std::map<std::string, Policy> commanded;                 // those that a command has set
     std::map<std::string, std::set<std::string>, std::less<>> roles;  // of reachable machines
     std::set<std::string> ephemeral;
+    std::set<std::string> topic_names;
     std::map<std::string, envelope::Limits, std::less<>> limits;  // of confined machines
 
     // The lookup borrows this object.

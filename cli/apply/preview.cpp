@@ -157,8 +157,10 @@ void warn_of_names(const config::MeshFile& file, const std::vector<std::string>&
         }
     }
     std::vector<std::string> patterns;
+    std::vector<std::string> protectable = services;
+    protectable.insert(protectable.end(), mesh.topic_names.begin(), mesh.topic_names.end());
     for (const envelope::AccessRule& rule : file.access) {
-        check(rule.service, "service", services);
+        check(rule.service, "service", protectable);
         if (rule.service.find('*') != std::string::npos) {
             const auto first = std::ranges::find_if(patterns, [&rule](const auto& earlier) {
                 return envelope::matches(earlier, rule.service);

@@ -31,7 +31,7 @@ struct RouterAnswers {
     envelope::Json policies{};
     VersionsUp versions_up{};
     envelope::Json pools{};   // only if the mesh has a pool, or slots
-    envelope::Json topics{};  // only if its status shows trouble with topics
+    envelope::Json topics{};  // only of the home router, or if its status shows trouble
     // The rows of `services` for each service in the mesh that has a server with slots. Only one router has them.
     envelope::Json with_slots{};
 };

@@ -179,7 +179,9 @@ private:
             keep_own_services(router);
         } else if (field == &RouterAnswers::events && lacks_recent_events(answer)) {
             waiting_.push_back({asked.router, asked.question, true});
-        } else if (field == &RouterAnswers::status && may_have_topic_troubles(answer)) {
+        } else if (field == &RouterAnswers::status &&
+                   (may_have_topic_troubles(answer) ||
+                    (router.machine == home && answer.contains("topics")))) {
             waiting_.push_back({asked.router, topics_question});
         }
     }

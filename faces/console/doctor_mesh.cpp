@@ -122,6 +122,9 @@ void find_idle_rules(const std::vector<RouterAnswers>& routers, std::vector<Find
         for (const envelope::Json& row : list_at(router.services, "services")) {
             services.insert(text_at(row, "name"));
         }
+        for (const envelope::Json& row : list_at(router.topics, "publishers")) {
+            services.insert(text_at(row, "name"));
+        }
     }
     std::ranges::copy_if(services, std::back_inserter(open), [&rules](const std::string& service) {
         return !envelope::matches_any(rules, service);

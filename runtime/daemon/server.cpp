@@ -87,7 +87,7 @@ void fit_into_files(config::MachineConfig& machine) {
     machine.router.streams.is_bound_by_files = machine.streams.most == room;
 }
 
-// A router doesn't list the instances that an access rule excludes, so nothing else shows them.
+// A router doesn't list the instances that a rule or its token excludes, so nothing else shows them.
 std::vector<std::string> excluded_instances(const router::Router& router) {
     const router::Options& options = router.options();
     std::set<std::string> names;
@@ -99,7 +99,12 @@ std::vector<std::string> excluded_instances(const router::Router& router) {
     }
     std::vector<std::string> warnings;
     for (const std::string& name : names) {
-        if (!options.access.may_offer(name, options.machine)) {
+        const envelope::Limits* limits = options.access.limits_of(options.machine);
+        if (limits != nullptr && !limits->may_offer(name)) {
+            warnings.push_back(options.machine + " has an instance of " + name +
+                               " that gets no calls, because its token lacks `--offer " + name +
+                               "`: let it join with a token that has it, or remove the instance");
+        } else if (!options.access.may_offer(name, options.machine)) {
             warnings.push_back(options.machine + " has an instance of " + name +
                                " that gets no calls, because the access rule doesn't list " +
                                options.machine + " under `offer`: list it, or remove the instance");

@@ -28,6 +28,12 @@ class Rules(TopicMesh):
         self.assert_delivers(self.camera, allowed, "real")
         self.assert_delivers(self.camera, self.subscribe_in_both_modes("hub", "news"), "public", "news")
 
+    def test_a_rule_for_a_topic_is_not_called_idle(self):
+        self.assert_delivers(self.camera, self.subscribe_in_both_modes("hub"), "frame")
+        self.assertIn("did you mean `video`?", self.apply("access: {vidoe: {}}", "--dry-run").stderr)
+        self.assertNotIn("matches no", self.apply(RULE, "--yes").stderr)
+        self.assertNotIn("matches no", self.at("hub", "doctor").stdout)
+
     def test_a_changed_rule_ends_only_the_subscriptions_that_it_forbids(self):
         allowed, excluded = self.subscribe_in_both_modes("viewer"), self.subscribe_in_both_modes("hub")
         self.assert_delivers(self.camera, allowed + excluded, "public")
