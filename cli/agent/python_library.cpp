@@ -25,6 +25,36 @@ bool expands_python_path(const std::string& word) {
            text.find("${PYTHONPATH") != std::string::npos;
 }
 
+// Python runs this at its start. The script with the default may never run, so the folders come
+// last, where they can't hide a module. Python's own `sitecustomize` still runs, if it has one.
+constexpr std::string_view defaults_module = R"(import os, sys
+here = os.path.dirname(__file__)
+with open(os.path.join(here, "folders"), "rb") as file:
+    folders = os.fsdecode(file.read()).split(":")
+sys.path[:] = [folder for folder in sys.path if folder != here]
+del sys.modules["sitecustomize"]
+try:
+    import sitecustomize
+finally:
+    sys.path.extend(map(os.path.abspath, folders))
+)";
+
+// Returns what to append to PYTHONPATH, so that Python also searches `defaults`.
+std::string entry_for_defaults(const std::filesystem::path& folder, const std::string& defaults) {
+    std::error_code ignored;
+    std::filesystem::create_directory(folder, ignored);
+    for (const auto& [name, text] : {std::pair("folders", defaults),
+                                     std::pair("sitecustomize.py", std::string(defaults_module))}) {
+        if (const base::Result<void> written =
+                io::write_file((folder / name).string(), text, 0644, io::Durable::no);
+            !written) {
+            complain("a script's default for PYTHONPATH won't apply: " + written.error().detail);
+            return {};
+        }
+    }
+    return ":" + folder.string();
+}
+
 }  // namespace
 
 void supply_python_library(const std::string& folder, const std::vector<std::string>& command) {
@@ -48,7 +78,10 @@ void supply_python_library(const std::string& folder, const std::vector<std::str
                 "warning: a script's default for PYTHONPATH won't apply. If the command needs it, "
                 "begin the command with `env -u PYTHONPATH`");
         }
-        ::setenv("PYTHONPATH", (own && !own->empty() ? *own + ":" + zip : zip).c_str(), 1);
+        const std::filesystem::path defaults =
+            std::filesystem::path(zip).lexically_normal().replace_filename("python-defaults");
+        const std::string more = own && !own->empty() ? entry_for_defaults(defaults, *own) : "";
+        ::setenv("PYTHONPATH", (zip + more).c_str(), 1);
     }
 }
 

@@ -1,5 +1,6 @@
 """The Python library that an agent supplies: docs/agent.md."""
 
+import subprocess
 import sys
 
 from tests.e2e.agents.test_agent import AgentMesh
@@ -61,20 +62,29 @@ class SuppliedLibrary(AgentMesh):
 
     def test_a_nested_script_keeps_its_default_as_in_0_3_and_gets_the_library_as_in_0_4(self):
         (self.world.folder / "bin").mkdir()
-        self.world.write("bin/entry", '#!/bin/sh\n. "$(dirname "$0")/env.sh"\necho "$PYTHONPATH"').chmod(0o755)
-        for line, path in {
-            'PYTHONPATH="${PYTHONPATH:-/app}"': "/app:ZIP",
-            'if [ -z "$PYTHONPATH" ]; then PYTHONPATH=/app; fi': "/app:ZIP",
-            'at=/app; : "${PYTHONPATH:=$at}"': "ZIP",
-            "# ${PYTHONPATH:-/old}\nPYTHONPATH=/app:${PYTHONPATH:-}": "/app:ZIP",
+        python = f'exec {sys.executable} -c "import jetway, sys; print(sys.path.count(\'/app\'))"'
+        self.world.write("bin/entry", f'#!/bin/sh\n. "$(dirname "$0")/env.sh"\n{python}').chmod(0o755)
+        for line, count in {
+            'PYTHONPATH="${PYTHONPATH:-/app}"': "1",
+            'if [ -z "$PYTHONPATH" ]; then PYTHONPATH=/app; fi': "1",
+            'at=/app; : "${PYTHONPATH:=$at}"': "0",
+            "# ${PYTHONPATH:-/old}\nPYTHONPATH=/app:${PYTHONPATH:-}": "1",
         }.items():
             with self.subTest(line):
                 self.world.write("bin/env.sh", line)
-                printed = self.output("entry", variables=[f"PATH={self.world.folder}/bin:/usr/bin:/bin"])
-                self.assertRegex(printed, "^" + path.replace("ZIP", "[^:]*python.zip") + "$")
+                self.assertEqual(self.output("entry", variables=[f"PATH={self.world.folder}/bin:/usr/bin:/bin"]), count)
+
+    def test_the_default_of_a_script_that_never_runs_hides_no_module_as_in_0_4(self):
+        (self.world.folder / "legacy").mkdir()
+        self.world.write("legacy/json.py", "raise SystemExit('the wrong json')")
+        self.world.write("legacy.sh", 'export PYTHONPATH="${PYTHONPATH:-legacy}"')
+        program = "import json, sys; print(sys.path[-1], getattr(sys.modules.get('sitecustomize'), '__file__', None))"
+        own = subprocess.check_output([sys.executable, "-c", program], text=True).split()[-1]
+        printed = self.output("sh", "-c", f'false && . ./legacy.sh; exec {sys.executable} -c "{program}"')
+        self.assertEqual(printed.split(), [str(self.world.folder / "legacy"), own])
 
     def test_a_makefiles_default_counts_only_for_make(self):
         self.world.write("Makefile", "export PYTHONPATH ?= app\n")
-        self.world.write("make", "#!/bin/sh\nprintenv PYTHONPATH").chmod(0o755)
-        self.assertRegex(self.output("./make"), "^app:[^:]*zip$")
+        self.world.write("make", f"#!/bin/sh\n{sys.executable} -c 'import sys; print(sys.path[-1])'").chmod(0o755)
+        self.assertEqual(self.output("./make"), str(self.world.folder / "app"))
         self.assertRegex(self.output("printenv", "PYTHONPATH"), "^[^:]*zip$")
