@@ -39,6 +39,16 @@ base::Duration wait_of(const DirectNotice& notice, base::Duration most) {
     return std::chrono::milliseconds(std::min(notice.wait_ms, whole_ms(most)));
 }
 
+// How long the leader waits between `sync` and its dial. SYNs that cross pass the most NATs. But then
+// Linux measures too short a round trip, and BBR sends at a fraction of the line's rate for 10 s and
+// more. So in the first round, the follower's SYN arrives first, and only opens its own NAT.
+base::Duration leaders_delay(int round, base::Duration round_trip) {
+    constexpr base::Duration queue_delay = std::chrono::milliseconds(100);
+    return round == 1 && round_trip < Rendezvous::punch_timeout / 4
+               ? std::min(2 * round_trip + queue_delay, Rendezvous::punch_timeout / 3)
+               : round_trip / 2;
+}
+
 }  // namespace
 
 Rendezvous Rendezvous::for_streams() {
@@ -172,7 +182,7 @@ void Rendezvous::on_step(const std::string& machine, Attempt& attempt, const Dir
         }
         attempt.obstacle.clear();
         attempt.phase = Phase::punching;
-        attempt.dial_at = now + attempt.round_trip / 2;
+        attempt.dial_at = now + leaders_delay(attempt.round, attempt.round_trip);
         attempt.until = attempt.dial_at + punch_timeout + 2 * attempt.round_trip;
         messages_.push_back({machine, {.kind = Step::sync, .number = attempt.number}});
     } else if (notice.kind == Step::sync && !is_leader && attempt.phase == Phase::waiting) {
