@@ -149,13 +149,14 @@ TEST_SUITE("router.direct") {
         CHECK(demand.note("c", Demand::heavy_bytes, start + seconds(10)));
     }
 
-    TEST_CASE("both ends punch at the same time, from the observed port, whoever has the traffic") {
+    TEST_CASE("both ends punch from the observed port, and their SYNs cross after the first round") {
         TwoSites sites;
         sites.b.begin("a", sites.now);
-        sites.pass(seconds(1));
+        sites.pass(seconds(3));
         const auto punches = sites.punches();
-        REQUIRE(punches.size() == 2);
-        CHECK(std::chrono::abs(punches[0].first - punches[1].first) <= milliseconds(2));
+        REQUIRE(punches.size() == 4);
+        CHECK(punches[1].first - punches[0].first > milliseconds(100));  // a SYN takes 10 ms
+        CHECK(std::chrono::abs(punches[2].first - punches[3].first) <= milliseconds(2));
         CHECK(punches[0].second.is_tls_client != punches[1].second.is_tls_client);
         CHECK(punches[0].second.from_port == 40'000);
     }
