@@ -90,7 +90,8 @@ class Tidy:
         path = self.root / file
         if path.suffix == ".cpp" and (str(path) not in self.commands or STAYS_ALONE.search(path.read_text())):
             return file.removesuffix(".cpp").replace("/", "-")
-        return self._command(file).partition("CMakeFiles/")[2].partition(".dir/")[0]
+        target = self._command(file).partition("CMakeFiles/")[2].partition(".dir/")[0]
+        return "mutations" if target.startswith("test_sim_without_") and file.startswith("tests/") else target
 
     def _write_batch(self, name: str, files: list[str]) -> Unit:
         """The analyzer skips an included file silently, unless its name ends in .cpp, and the main file includes it

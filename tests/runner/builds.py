@@ -61,6 +61,10 @@ CLIENTS = [
     build("JavaScript client", "sh", "-ec",
           "cd clients/js; npm ci --prefer-offline --no-audit --no-fund; npm run build"),
 ]
+# The modules that read bytes from the network. Their tests build in a sixth of the time of all sanitized code.
+PARSERS = tuple(f"units-{folder}" for folder in (
+    "base", "envelope", "terminal", "protocols-http", "protocols-names", "protocols-ninep"))
+SANITIZED_PARSERS = [configuration("asan"), in_background(targets("asan", "tests of parsers", *PARSERS))]
 SANITIZED = [configuration("asan"), in_background(targets("asan", "program and tests", "all"))]
 MUTATIONS = [configuration("release"), in_background(targets("release", "mutations", "mutations"))]
 COSTS = [*program(), in_background(targets("release", "load generator", "jetway-compare-load", "jetway-library-load"))]

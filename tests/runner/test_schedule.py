@@ -78,7 +78,7 @@ class Choice(unittest.TestCase):
         parts = [
             part
             for name, part in all_parts(tier=tier).items()
-            if part.tier <= tier and name not in ("units", "sanitizers", "mutations")
+            if part.tier <= tier and name not in ("units", "sanitized-parsers", "sanitizers", "mutations")
         ]
         return [job for part in parts for job in part.jobs()]
 
