@@ -149,7 +149,8 @@ TEST_SUITE("router.direct") {
         CHECK(demand.note("c", Demand::heavy_bytes, start + seconds(10)));
     }
 
-    TEST_CASE("both ends punch from the observed port, and their SYNs cross after the first round") {
+    TEST_CASE(
+        "both ends punch from the observed port, and their SYNs cross after the first round") {
         TwoSites sites;
         sites.b.begin("a", sites.now);
         sites.pass(seconds(3));
