@@ -1,6 +1,7 @@
 // The parts of `jetway map` that need no router.
 #include <doctest/doctest.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
