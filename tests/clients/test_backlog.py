@@ -59,6 +59,9 @@ class Backlog(FloodTestCase):
         begun, failed = len(self.stage.numbers("begun")), len(self.stage.numbers("failed"))
         if handler == "failing":
             until(lambda: self.stage.logged_failures() == failed, what=f"{failed} failures in the log", every=0.05)
+        if event == "sigterm":  # the ledger lists a service that has gone only if it has a loss or a refusal
+            refused = self.mesh.jetway("receiver", "request", "stage@receiver", "1")
+            self.assertRegex(refused.stderr, "no-(route|instance)")
         if event == "restart":  # the new router counts from its own start
             self.await_ledger(discarded=0, pending=0)
         elif event != "close":
