@@ -84,7 +84,7 @@ void TransferTurns::measure(bool is_idle, base::Duration round_trip, base::Insta
         period_began_ = now;
     }
     const Seconds elapsed = now - period_began_;
-    const Seconds window_time = 1.75 * round_trip + std::chrono::milliseconds(60);
+    const Seconds window_time = 1.5 * round_trip + std::chrono::milliseconds(60);
     const double rate = static_cast<double>(arrived_) / std::max(elapsed, window_time).count();
     window_ = std::max({window_min, width_ * under_way_min,
                         static_cast<std::uint64_t>(std::max(rate, rate_) * window_time.count())});
