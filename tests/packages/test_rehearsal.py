@@ -45,6 +45,18 @@ class Accounting(unittest.TestCase):
         self.assertEqual(self.troubles("event-app-1", machine="shop", at=110), ["it has not arrived at app"])
         self.assertEqual(self.troubles("event-app-1", arrival_at("app"), at=110), ["it has not arrived at shop"])
 
+    def test_a_topics_message_must_come_once_and_in_order(self):
+        both = [arrival_at("app"), arrival_at("shop")]
+        for lines, troubles in ((both, []), (both[:1], ["it has not arrived at shop"]),
+                                ([*both, both[1]], ["it has arrived twice without a mark"]),
+                                ([*both, {"what": "disorder"}], ["it has come after a later message"])):
+            self.assertEqual(self.troubles("topic-app-1", *lines, at=110), troubles)
+
+    def test_only_the_loss_of_its_backlog_excuses_a_slow_hairpin(self):
+        self.assertEqual(self.troubles("staged-app-1", at=92), [])
+        self.assertEqual(self.troubles("staged-app-1", at=80), ["it has not arrived at shop"])
+        self.assertEqual(self.troubles("staged-app-1", at=92, machine="hub"), ["it has not arrived at shop"])
+
     def test_a_job_with_reruns_must_survive_its_workers_and_an_absent_receiver(self):
         for machine in ("rented", "shop"):
             self.assertEqual(self.troubles("batch-app-1", run_at("rented"), machine=machine, at=110),

@@ -11,8 +11,10 @@ from tests.rehearsal.predictions import TRANSIT_SECONDS, Failure, Fault, predict
 # What docs/testing.md calls each kind. A request to a server with slots is a connection of its own.
 KINDS = {"request": "request", "protected": "request", "forbidden": "request", "job": "job", "stream": "streamed call",
          "hairpin": "message", "event": "message", "http": "HTTP", "sql": "TCP", "training": "job with reruns",
-         "batch": "job with reruns", "map": "map", "completion": "TCP"}
-HAIRPINS, RUN_BY_AGENTS = {"hairpin", "batch"}, {"training", "batch", "map", "completion"}
+         "batch": "job with reruns", "map": "map", "completion": "TCP", "staged": "message", "topic": "message"}
+HAIRPINS, RUN_BY_AGENTS = {"hairpin", "staged", "batch"}, {"training", "batch", "map", "completion"}
+BROADCASTS = {"event", "topic"}
+BACKLOG_SECONDS_MAX = 12  # both callers' bursts wait at one slow stage
 OUTCOME_SECONDS_MAX = 300
 BROKEN_SHARE_MAX = 0.2  # If it were not held back, one broken worker of three would get more than a third.
 BUFFERED_SHARE_MAX = 0.1  # An outage also makes events arrive together.
@@ -26,6 +28,7 @@ class Call:
     error: str = ""
     code: str = ""
     was_buffered: bool = False
+    is_out_of_order: bool = False
     runs: list = dataclasses.field(default_factory=list)
     arrivals: list = dataclasses.field(default_factory=list)
 
@@ -56,17 +59,19 @@ class Call:
         # The policy retries a GET, and a map has a run for each input.
         if self.kind not in ("http", "map") and sum(not run["duplicate"] for run in self.runs) > 1:
             return "it has run twice without a mark"
-        if self.kind == "event" and len(unmarked) > len(set(unmarked)):
+        if self.is_out_of_order:
+            return "it has come after a later message"
+        if self.kind in BROADCASTS and len(unmarked) > len(set(unmarked)):
             return "it has arrived twice without a mark"
         if self.kind == "batch" and len(unmarked) > 1:
             return "it has two outcomes"
-        if self.kind not in ("forbidden", "event") and not self.runs and not any(self.failures()):
+        if self.kind not in ("forbidden", *BROADCASTS) and not self.runs and not any(self.failures()):
             return "no worker has run it"
         return ""
 
     def failures(self) -> Iterator[tuple[str, Failure]]:
         def failure(error: str, ended: float, receiver: str | None = None) -> Failure:
-            instances = ["rented"] if self.kind in RUN_BY_AGENTS else [receiver] if self.kind == "event" else SERVERS
+            instances = ["rented"] if self.kind in RUN_BY_AGENTS else [receiver] if self.kind in BROADCASTS else SERVERS
             return Failure(KINDS[self.kind], error, self.began, ended, self.caller, set(instances),
                            {run["machine"] for run in self.runs}, receiver)
         if self.ended is None:
@@ -76,10 +81,12 @@ class Call:
             yield self.error, failure("reset", self.ended)
         elif self.error:
             yield self.error, failure(self.code, self.ended)
-        elif self.kind == "event" or self.kind in HAIRPINS:
+        elif self.kind in BROADCASTS | HAIRPINS:
             last = max([self.ended, *(run["at"] + run.get("seconds", 0) for run in self.runs)]) + TRANSIT_SECONDS
             if self.kind == "batch" and not self.runs:  # it has waited in its pool
                 last += OUTCOME_SECONDS_MAX
+            elif self.kind == "staged" and not self.runs:
+                last += BACKLOG_SECONDS_MAX
             receivers = set(CALLERS) - ({self.caller} if self.kind in HAIRPINS else set())
             for arrival in self.arrivals:
                 if "code" in arrival:
@@ -108,6 +115,8 @@ class Ledger:
                 call.ended, call.error, call.code = line["at"], line.get("error", ""), line.get("code", "")
             elif line["what"] == "buffered":
                 call.was_buffered = True
+            elif line["what"] == "disorder":
+                call.is_out_of_order = True
             else:
                 (call.runs if line["what"] == "run" else call.arrivals).append(line)
 

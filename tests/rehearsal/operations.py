@@ -67,17 +67,18 @@ class Operations:
 
     @contextlib.contextmanager
     def _maintenance(self, name):
-        """The procedure of docs/production.md. A router's restart breaks the connections that end at it."""
+        """The procedure of docs/production.md. A router's restart breaks the connections that end at it, and can
+        lose what is being published there."""
         if name in SERVERS:
             self._mesh.systems[name].shell("jetway drain --all --timeout 4m")
         if name in CALLERS:
-            self._mesh.control("stop", name, "connections", "completions")
+            self._mesh.control("stop", name, "connections", "completions", "publisher")
         self._incarnations.pop(name, None)
         yield
         if name in SERVERS:
             self._mesh.systems[name].shell("jetway undrain all")
         if name in CALLERS:
-            self._mesh.control("start", name, "connections", "completions")
+            self._mesh.control("start", name, "connections", "completions", "publisher")
 
     def restart(self, name):
         if self._draw.random() < 0.5:

@@ -16,10 +16,11 @@ from tests.rehearsal.layout import CALLERS, MEMBERS, PUBLIC, RESTARTING, SERVERS
 RELEASE = "cf4f0be4"
 PROGRAMS = {f"/root/{path}": pathlib.Path(__file__).with_name(path.rpartition("/")[2]).read_text()
             for path in ("programs.py", *(f"tests/rehearsal/{name}.py" for name in ("journal", "maps", "models")))}
-FARM_LOADS = ["farm", "maps", "completions"]
+FARM_LOADS = ["farm", "maps", "completions", "stages", "publisher"]
+NEED_UPGRADE = [*FARM_LOADS, "viewer"]
 PACKAGES = {**dict.fromkeys(SERVERS, ["postgresql"]),
             **dict.fromkeys(CALLERS, ["python3-psycopg2", "haproxy", "systemd-resolved"])}
-ROLES = {**dict.fromkeys(SERVERS, ["worker", "web"]), **dict.fromkeys(CALLERS, ["listener"])}
+ROLES = {**dict.fromkeys(SERVERS, ["worker", "web"]), **dict.fromkeys(CALLERS, ["listener", "viewer"])}
 LOADS = {**dict.fromkeys(CALLERS, ["messages", "connections", *FARM_LOADS]), "second": ["outsider"]}
 MESH = """\
 access:
@@ -125,13 +126,15 @@ class Production:
         self.await_whole()
 
     def start_farm(self) -> None:
-        """A standby and confined members need upgraded routers. Only later tokens have the standby's address."""
+        """A standby, confined members and topics need upgraded routers. Only later tokens name the standby."""
         self.has_farm = True
         self.apply()
         self.systems["second"].shell("jetway standby --accept")
         self.issuer.shell("jetway standby second")
         self.farm.install(self.issuer)
         self.start_programs("rented")
+        for name in CALLERS:
+            self.control("start", name, "viewer")
         self.await_whole()
         self.control_loads("start")
 
@@ -190,7 +193,7 @@ class Production:
         self.issuer.shell("jetway apply /root/mesh.yml --yes")
 
     def control(self, verb, name, *roles):
-        units = [f"role@{role}" for role in roles if self.has_farm or role not in FARM_LOADS]
+        units = [f"role@{role}" for role in roles if self.has_farm or role not in NEED_UPGRADE]
         self.systems[name].run("systemctl", verb, *units)
 
     def control_loads(self, verb):
@@ -218,7 +221,7 @@ class Production:
     def await_whole(self):
         """Waits until the callers see every instance up, and each site has a link to both public machines."""
         wanted = {(service, name) for name in SERVERS
-                  for service in ("open", "vault", "render", "digest", "db", "web", "api")}
+                  for service in ("open", "vault", "render", "stage", "digest", "db", "web", "api")}
         wanted |= {(service, name) for name in CALLERS for service in ("sink", "news")}
 
         def missing():
@@ -226,6 +229,8 @@ class Production:
                 rows = self.ask(name, "services").get("services", [])
                 up = {(row["name"], row["machineId"]) for row in rows if row["health"] == "up" and row["reachable"]}
                 yield from ((name, *instance) for instance in wanted - up)
+                if self.has_farm and self.ask(name, "status").get("topics", {}).get("subscriptions") != 2:
+                    yield name, "viewer"
                 for pool in TOKENS if self.has_farm else []:
                     if sum(service == pool for service, _ in up) != sum(one == pool for one, _ in AGENTS.values()):
                         yield name, pool

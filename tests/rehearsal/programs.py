@@ -27,6 +27,7 @@ SINK = "sink@shop" if MACHINE == "app" else "sink@app"
 TIMEOUT = 40
 FARM_TIMEOUT = 280  # outlasts several faults in a row
 PART = bytes(range(256)) * 256
+BURST, BURST_PAUSE, STAGE_SECONDS = 50, 15, 0.1  # of slow hairpins
 
 
 def note_run(envelope, call, **more):
@@ -62,6 +63,12 @@ def worker():
         time.sleep(seconds)
         return call
 
+    def stage(envelope):
+        call, _padding = envelope.data
+        note_run(envelope, call)
+        time.sleep(STAGE_SECONDS)
+        return 2 * call
+
     def digest(envelope):
         note_run(envelope, envelope.data)
         for part in envelope.parts:
@@ -71,6 +78,7 @@ def worker():
         for name in ("open", "vault", "licence"):
             client.serve(name, double)
         client.serve("render", render, concurrency=3)
+        client.serve("stage", stage)
         client.serve("digest", digest, concurrency=8)
         client.run()
 
@@ -120,7 +128,7 @@ class Caller:
 
     def __init__(self):
         self.draw, self.seconds_max = random.Random(sys.argv[2] + MACHINE), float(sys.argv[3])
-        self.ended = threading.Event()
+        self.ended, self._staged = threading.Event(), itertools.count(1)
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, lambda *_: self.ended.set())
         self.client = Client(timeout=TIMEOUT, on_error=lambda error: note("refusal", "", error=str(error)))
@@ -165,6 +173,15 @@ class Caller:
 
     def hairpin(self, call):
         self.client.send("open", call, reply_to=SINK)
+
+    def staged(self, call: str) -> None:
+        """These hairpins come in bursts, so they wait in the backlog of a slow stage."""
+        self.client.send("stage", [call, PART[:20_000]], reply_to=SINK)
+        if next(self._staged) % BURST == 0:
+            self.ended.wait(BURST_PAUSE)
+
+    def topic(self, call: str) -> None:
+        self.client.publish(f"readings/{MACHINE}", call)
 
     def training(self, call: str) -> None:
         job = [call, self.draw.uniform(0, self.seconds_max)]
@@ -239,6 +256,33 @@ def listener():
         client.run()
 
 
+def viewer() -> None:
+    def read(subscription, is_latest: bool) -> None:
+        numbers = {}  # the last one of each source
+        for message in subscription:
+            if message.gone:
+                continue
+            number = int(message.data.rpartition("-")[2])
+            if number < numbers.get(message.source, 0):
+                note("disorder", message.data)
+            numbers[message.source] = number
+            if not is_latest:
+                note("arrival", message.data, machine=MACHINE, duplicate=False)
+                time.sleep(0.05)
+
+    with Client() as client:
+        for is_latest in (False, True):
+            subscription = client.subscribe("readings/*", latest=is_latest)
+            threading.Thread(target=read, args=(subscription, is_latest), daemon=True).start()
+        client.run()
+
+
+def publisher() -> None:
+    caller = Caller()
+    caller.keep_calling(topic=0.3)
+    caller.client.close()
+
+
 ROLES = {
     "worker": worker,
     "trainer": trainer,
@@ -250,6 +294,9 @@ ROLES = {
     "connections": lambda: Caller().keep_calling(stream=1, http=0.3, sql=1, short_stream=1, short_sql=1),
     "farm": lambda: Caller().keep_calling(training=1, batch=2),
     "maps": mapper,
+    "stages": lambda: Caller().keep_calling(staged=0.005),
+    "publisher": publisher,
+    "viewer": viewer,
     "completions": lambda: Caller().keep_calling(completion=1, completion_=1, completion__=4, completion___=8),
     "outsider": lambda: Caller().keep_calling(forbidden=2),
 }
