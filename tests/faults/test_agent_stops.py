@@ -97,7 +97,8 @@ class Stops(TestCase):
         self.start_hub()
         token = self.mesh.invite("w-*", "--ephemeral", "--uses", len(LOADS))
         machines = [Rented(self.mesh, self.world, token, end, load) for load in LOADS]
-        threads = ThreadPoolExecutor(16)
+        # The threads must end before their sockets are closed, or they can wait on the next test's descriptors.
+        threads = self.enterContext(ThreadPoolExecutor(16))
         inbox, results, *callers = (self.hub.client(*names, timeout=3 * TIMEOUT)
                                     for names in (["inbox"], ["results"], [], [], [], []))
         for client in (inbox, results, *callers):
