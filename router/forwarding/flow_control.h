@@ -66,7 +66,7 @@ class FlowControl {
 public:
     static constexpr std::size_t most_addresses = HeldSenders::addresses_max;
     // So many are held at the same time. A machine gets half of what the others have left.
-    static constexpr std::size_t most_destinations = 4096;
+    static constexpr std::size_t most_destinations = 8192;
 
     static constexpr base::Duration stall_timeout = std::chrono::seconds(3);
 

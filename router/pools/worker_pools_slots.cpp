@@ -12,7 +12,7 @@ namespace {
 constexpr base::Duration unused_grant_lifetime = std::chrono::seconds(3);  // at the caller's router
 // A queue with so many wants takes none from a machine that this router doesn't know yet.
 constexpr std::size_t early_wants_max = 256;
-constexpr std::size_t pools_max = 4'096;
+constexpr std::size_t pools_max = 8'192;
 // When a service gets another policy, the jobs that still wait leave in batches of this size.
 constexpr std::size_t leftover_batch = 64;
 

@@ -265,6 +265,7 @@ TEST_SUITE("router.flow_control") {
             a.flow.on_hold(a.b, std::to_string(i) + "@b", a.now);
         }
         CHECK(a.flow.destinations() == FlowControl::most_destinations / 2);
+        CHECK(a.flow.destinations() >= 4'096);  // as in 0.4.0
     }
 
     TEST_CASE("a HOLD from a neighbour that isn't on the way to the machine is ignored") {
