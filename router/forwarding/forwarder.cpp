@@ -194,7 +194,9 @@ void Forwarder::from_router(Transit& transit, base::Instant now) {
                         "an envelope between routers must carry a pin", now);
         return;
     }
-    follow_pin(transit, Refusal::no_route, "the machine can't be reached", now);
+    if (waiting_.size() == 0 || !wait_behind_rebound(transit, now)) {
+        follow_pin(transit, Refusal::no_route, "the machine can't be reached", now);
+    }
 }
 
 // The envelope ends here. If this router passed it on, the next one would take it for ours.

@@ -264,6 +264,7 @@ private:
     // forwarder_waiting.cpp
     bool somebody_waits(const Transit& transit, base::Instant now);
     void wait_for_route(Transit& transit, base::Instant now);
+    bool wait_behind_rebound(Transit& transit, base::Instant now);
     bool wait_for_return(Transit& transit, Refusal refusal, base::Instant now);
     void send_job(Transit& job, const MachineEntry& machine, TerminalId worker,
                   base::Instant now) override;

@@ -142,6 +142,8 @@ void Forwarder::send_again(const std::vector<OwnedEnvelope>& envelopes, const Ne
         copies_.on_taken_back(returned_transit(envelope.frame(), now), now);
     }
     copies_.send_notices(now);
+    // A router that stops retracts its routes before its links end, so later envelopes may wait already.
+    const std::size_t later = waiting_.size();
     for (const OwnedEnvelope& envelope : envelopes) {
         ++counters_.returned;
         Transit transit = returned_transit(envelope.frame(), now);
@@ -156,6 +158,7 @@ void Forwarder::send_again(const std::vector<OwnedEnvelope>& envelopes, const Ne
         follow_pin(transit, Refusal::link_lost, "the link broke before the next router had it",
                    now);
     }
+    waiting_.move_to_front(later);
 }
 
 // An envelope that has to turn back at a failed link gets the hops for its new route, if that route

@@ -371,7 +371,7 @@ inline bool Forwarder::shortcut_from_view(Connection& from, const envelope::Fram
 inline bool Forwarder::shortcut_onward(const envelope::Frame& frame, base::Instant now) {
     const MachineEntry* machine = table().machine(frame.pin);
     const Shortcut out{{.flags = frame.flags, .hops = frame.hops, .pin = {}}, {}, frame.body};
-    if (machine == nullptr || frame.hops <= machine->hops ||
+    if (machine == nullptr || frame.hops <= machine->hops || waiting_.size() > 0 ||
         !forward_quickly(out, *machine, neighbours_.find(machine->next), now)) {
         return false;
     }

@@ -35,6 +35,24 @@ bool Forwarder::wait_for_return(Transit& transit, Refusal refusal, base::Instant
     return is_expected;
 }
 
+// After a restart, a machine has a route before its services are up. The envelopes that this relay
+// has unbound meanwhile wait for the service, so a later one must not follow its pin past them.
+bool Forwarder::wait_behind_rebound(Transit& transit, base::Instant now) {
+    const MachineEntry* machine = table().machine(transit.pin);
+    if (!transit.reroutable() || machine == nullptr || !machine->reachable() ||
+        transit.parse() != nullptr) {
+        return false;
+    }
+    const auto is_earlier = [&transit](const WaitingQueue::Entry& entry) {
+        return entry.transit.origin == Origin::self && entry.pin == transit.pin &&
+               entry.view().destination == transit.view.destination;
+    };
+    const ServiceEntry* service = destinations_.find(transit.view.destination).service;
+    return (service == nullptr || service->reachable.empty()) &&
+           std::ranges::any_of(waiting_.entries(), is_earlier) &&
+           wait_for_return(transit, Refusal::no_instance, now);
+}
+
 // Refuses an envelope that has waited here for longer than its sender waits for the answer.
 bool Forwarder::somebody_waits(const Transit& transit, base::Instant now) {
     if (transit.view.sender_gave_up()) {

@@ -24,6 +24,7 @@ public:
     // True if the envelope should be added instead of being refused for this reason.
     bool expects_destination(Transit& transit, Refusal refusal, base::Instant now) const;
 
+    void move_to_front(std::size_t index) { queue_.move_to_front(index); }
     std::deque<WaitingQueue::Entry> take_all() { return queue_.take_all(); }
     std::deque<WaitingQueue::Entry> take_expired(base::Instant now) {
         return queue_.take_expired(now);

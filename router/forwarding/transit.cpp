@@ -46,6 +46,13 @@ void WaitingQueue::put_back(Entry entry) {
     entries_.insert(place, std::move(entry));
 }
 
+void WaitingQueue::move_to_front(std::size_t index) {
+    if (index < entries_.size()) {
+        std::rotate(entries_.begin(), entries_.begin() + static_cast<std::ptrdiff_t>(index),
+                    entries_.end());
+    }
+}
+
 std::deque<WaitingQueue::Entry> WaitingQueue::take_all() {
     bytes_ = 0;
     next_expiry_.reset();

@@ -148,6 +148,8 @@ public:
     bool add(const Transit& transit, std::size_t most, base::Instant now);
     // Takes an entry that has waited before. It goes before those that have arrived later.
     void put_back(Entry entry);
+    // Moves the entries from this index on before all others.
+    void move_to_front(std::size_t index);
 
     // Removes and returns entries from the front until they have `bytes` bytes together.
     std::deque<Entry> take_some(std::size_t bytes);

@@ -1,4 +1,7 @@
 // Programs with the client library, behind slow handlers and thin or dead links.
+#include <algorithm>
+#include <set>
+
 #include "sim/world/program.h"
 #include "tests/sim/scenario.h"
 
@@ -31,6 +34,7 @@ struct SlowMesh : Scenario {
                      Program::Events events = {}) {
         events.on_job = [this, host, time](const Program::Job& job) {
             arrivals[host].push_back(world.now());
+            numbers.push_back(job.number);
             return job.number == 0 ? Time() : time;
         };
         events.on_error = [this](const base::Error& error) { ++errors[error.code]; };
@@ -78,6 +82,7 @@ struct SlowMesh : Scenario {
     std::list<Program> programs;
     std::map<HostId, std::vector<base::Instant>> arrivals;
     std::map<std::string, std::size_t> errors;
+    std::vector<std::uint64_t> numbers;  // in the order of their arrival
     std::size_t sends = 0;
 };
 
@@ -109,6 +114,33 @@ TEST_SUITE("sim.backpressure") {
         mesh.pass(seconds(1));
         CHECK(mesh.sends == 120);
         CHECK(mesh.at(0).forwarder().counters().holds_sent == 0);
+    }
+
+    TEST_CASE("messages that queue before a thin line keep their order through a restart") {
+        for (int run = 0; run < 16; ++run) {
+            const HostId restarted = run % 2 == 0 ? 1 : 0;  // the relay, or the receiver
+            const std::uint64_t back_at = 140 + static_cast<std::uint64_t>(run);
+            CAPTURE(run);
+            SlowMesh mesh(200'000, {});
+            mesh.program(0, "video");
+            Program& camera = mesh.program(2, "camera");
+            for (std::uint64_t number = 1; number <= 200; ++number) {
+                camera.send({.destination = "video", .number = number, .padding = 20'000},
+                            [](const base::Error& error) { CHECK(error.code == ""); });
+                mesh.pass(milliseconds(20));
+                if (number == 80) {
+                    mesh.world.shut_down(restarted, seconds(1));
+                } else if (number == back_at) {
+                    mesh.world.start(restarted, 1'001);
+                }
+            }
+            mesh.pass(seconds(40));
+            std::set<std::uint64_t> seen;
+            std::erase_if(mesh.numbers, [&seen](auto one) { return !seen.insert(one).second; });
+            CHECK(mesh.errors.empty());
+            CHECK(mesh.numbers.size() == 200);
+            CHECK(std::ranges::is_sorted(mesh.numbers));
+        }
     }
 
     TEST_CASE("frames that nearly fill a queue survive several senders and a relay's restart") {
