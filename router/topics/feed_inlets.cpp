@@ -55,6 +55,7 @@ void FeedInlet::send_wants() {
                        .source = at->second->interest.source,
                        .incarnation = start.incarnation,
                        .age_ms = static_cast<std::uint64_t>(age.count()),
+                       .max_frame = context_.options.terminal.max_frame,
                        .topic = at->second->interest.filter});
     }
 }

@@ -63,6 +63,11 @@ private:
 
     void write_next() {
         Reader* reader = find_reader(queue.front()->reader);
+        if (const MessagePtr& next = queue.front()->message;
+            reader != nullptr && next && !next->is_gone() &&
+            next->data().size() + record_head_max > peer_max_frame_) {
+            return drop_too_large();
+        }
         const Queue::Entry entry =
             queue.pop(reader != nullptr ? &QueueCounts::sent : &QueueCounts::cancelled);
         on_taken(entry);
@@ -87,6 +92,23 @@ private:
         record_.topic = message.topic();
         record_.data = message.is_gone() ? std::nullopt : std::optional(message.data());
         stream.write(record_, entry.message);
+    }
+
+    // The peer would close the feed, and each new feed would begin with the same message.
+    void drop_too_large() {
+        const Queue::Entry entry = queue.pop(&QueueCounts::dropped);
+        on_taken(entry);
+        context_.note_refusal(
+            {"too-large", "a message exceeds limits.max_frame of " + stream.key.peer},
+            stream.key.name, stream.key.peer);
+        if (is_latest_) {  // the earlier value is no longer current, so it is gone
+            stream.write({.verb = Record::Verb::message,
+                          .topic = entry.message->topic(),
+                          .targets = {{entry.reader, entry.missed}},
+                          .stamp = entry.message->stamp});
+        } else {
+            stream.write({.verb = Record::Verb::dropped, .want = entry.reader, .number = 1});
+        }
     }
 
     void tell_drops() {
@@ -121,6 +143,7 @@ private:
             return base::Error{"bad-topic", "the want doesn't fit its feed"};
         }
         last_want_ = want.want;
+        peer_max_frame_ = want.max_frame;
         std::size_t& replayed = all_.replayed_by(stream.key.peer);
         if (replayed > replayed_per_second_max) {
             return base::Error{"no-route", here + " has repeated too much for this machine"};
@@ -160,6 +183,7 @@ private:
     std::uint64_t number_;
     Quota::Lease lease_;
     ReaderId last_want_ = 0;
+    std::uint64_t peer_max_frame_ = UINT64_MAX;
     base::Instant accepted_at_ = context_.now;
     base::Instant first_wants_at_ = base::never;
     Record record_{.verb = Record::Verb::message};

@@ -95,7 +95,8 @@ bool read_record(base::ByteView body, Record& record) {
         case Verb::want:
             return from.read_unsigned(record.want) && from.read_text(record.source) &&
                    from.read_unsigned(record.incarnation) && from.read_text(record.topic) &&
-                   from.read_unsigned(record.number) && from.read_unsigned(record.age_ms);
+                   from.read_unsigned(record.number) && from.read_unsigned(record.age_ms) &&
+                   (size < 8 || from.read_unsigned(record.max_frame));
         case Verb::cancel:
             return from.read_unsigned(record.want);
         case Verb::message:
@@ -113,7 +114,7 @@ bool read_record(base::ByteView body, Record& record) {
 
 void append_record(base::Bytes& to, const Record& record) {
     using Verb = Record::Verb;
-    constexpr std::array<std::uint32_t, 7> sizes = {7, 2, 9, 3, 3, 4, 2};
+    constexpr std::array<std::uint32_t, 7> sizes = {8, 2, 9, 3, 3, 4, 2};
     HeadWriter head;
     const auto verb = static_cast<std::uint8_t>(record.verb);
     head.pack.pack_array(sizes[verb]).pack_uint8(verb);
@@ -138,6 +139,7 @@ void append_record(base::Bytes& to, const Record& record) {
         head.pack.pack_uint64(record.incarnation);
         head.text(record.topic);
         head.pack.pack_uint64(record.number).pack_uint64(record.age_ms);
+        head.pack.pack_uint64(record.max_frame);
     } else if (record.verb == Verb::horizon || record.verb == Verb::dropped) {
         head.pack.pack_uint64(record.number);
     } else if (record.verb == Verb::refusal) {

@@ -25,7 +25,8 @@ struct Record {
     std::string_view source{};
     std::uint64_t incarnation = 0;
     std::uint64_t age_ms = 0;
-    std::string_view topic{};  // or the filter
+    std::uint64_t max_frame = UINT64_MAX;  // of the router that wants
+    std::string_view topic{};              // or the filter
     std::string_view code{};
     std::string_view why{};
     std::vector<Target> targets{};

@@ -116,6 +116,18 @@ void Publications::publish(Connection& client, envelope::Cursor pairs, bool is_r
         publisher.number = ++publisher_count_;
         publisher.origin = std::make_shared<const Origin>(
             Origin{context_.options.machine, context_.options.incarnation, client.owner});
+        // The client has given its former connection up, which this router may not have noticed yet.
+        const auto is_former = [&](const auto& one) {
+            const Connection* other = context_.connections.find(one.first);
+            return other != nullptr && other != &client && other->session == client.session &&
+                   other->owner == client.owner;
+        };
+        if (const auto former = is_restored && !client.session.empty()
+                                    ? std::ranges::find_if(publishers_, is_former)
+                                    : publishers_.end();
+            former != publishers_.end()) {
+            on_client_ended(former->first);
+        }
     }
     std::map<std::string_view, std::pair<base::Error, std::uint64_t>> refused;
     while (!pairs.at_end() && refused.size() < published_names_max) {

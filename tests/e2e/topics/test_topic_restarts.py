@@ -4,11 +4,16 @@ import concurrent.futures
 import contextlib
 import os
 import signal
+import socket
 import threading
 import unittest
 
-from tests.fixtures.harness import BINARY, until
+import msgpack
+
+from tests.fixtures.harness import BINARY, plain, until
 from tests.fixtures.meshes.topic_mesh import TIMEOUT, TopicMesh, data_until, publish_all, read_until
+
+TOPIC_FRAME = 25
 
 
 class Line(TopicMesh):
@@ -95,6 +100,33 @@ class Restarts(Line):
             self.start(machine)
         for subscription in self.both:
             self.assertEqual(data_until(subscription, "final"), ["final"])
+
+
+class Obstacles(Line):
+    def test_a_message_beyond_a_relays_frame_limit_holds_up_no_other(self):
+        self.stop("hub")
+        self.file("hub").write_text(self.file("hub").read_text() + "limits: {max_frame: 1MiB}\n")
+        self.start("hub")
+        self.await_settled()
+        self.assert_delivers(self.camera, [self.ordered], 1)
+        read_until(self.latest, 1)
+        self.camera.publish("video/door", bytes(2 << 20))
+        self.assertTrue(self.latest.get(TIMEOUT).gone)
+        self.assert_delivers(self.camera, [self.latest], 2)
+        message = self.ordered.get(TIMEOUT)
+        self.assertEqual((message.data, message.missed), (2, 1))
+        self.assertIn("too-large", self.succeeds(self.at("camera", "refusals")))
+
+    def test_a_publisher_restores_its_value_while_its_former_connection_seems_open(self):
+        def publish(session, verb, value):
+            connection = self.enterContext(socket.socket(socket.AF_UNIX))
+            connection.connect(str(self.routers["camera"].socket))
+            hello = {"protocol": [1], "role": "service", "session": session, "topics": True}
+            connection.sendall(plain.frame(plain.HELLO, msgpack.packb(hello))
+                               + plain.frame(TOPIC_FRAME, msgpack.packb([verb, "video/door", msgpack.packb(value)])))
+        for verb, value in ("publish", "open"), ("restore", "closed"):
+            publish(b"s" * 16, verb, value)
+            self.assertEqual(data_until(self.latest, value), [value])
 
 
 class Drains(Line):
