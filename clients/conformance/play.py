@@ -152,6 +152,10 @@ class Play:
         if not await self.router.inbox.until(lambda: not wrong(), patience):
             raise Failed(wrong())
 
+    async def _router_owes(self, patience, _sync):
+        if not await self.router.inbox.until(lambda: self._client().topics.syncs, patience):
+            raise Failed("no sync waits for its answer")
+
     async def _gets_any(self, patience, kind, expected):
         """The first frame of this kind that is as expected. Those before it are skipped."""
         inbox = self.router.inbox

@@ -97,3 +97,25 @@ TEST_CASE("kept messages are fitted to the frames of the next router") {
     CHECK(reported == std::vector<std::string>{"too-large"});
     CHECK(code_of([&] { topics.publish("kept", std::string(max_frame, 'x')); }) == "too-large");
 }
+
+TEST_CASE("a renewed subscription fits into the router's frames, however many values it shows") {
+    using Array = jetway::Value::Array;
+    constexpr std::size_t max_frame = 10'000;
+    jetway::detail::Topics topics([](const jetway::JetwayError& why) { FAIL(why.code); });
+    topics.opened(true, max_frame, {});
+    jetway::Subscribing options;
+    options.latest = true;
+    const std::uint32_t id = topics.subscribe("doors/*", options, {});
+    for (int i = 0; i < 2'000; ++i) {
+        const jetway::Value message(Array{"doors/" + std::to_string(i), 0, jetway::Bytes{1}});
+        topics.received(jetway::detail::pack(
+            jetway::Value(Array{"messages", id, "hall", jetway::Value(), 0, Array(1, message)})));
+        REQUIRE(topics.next(id));
+    }
+    topics.closed({});
+    topics.opened(true, max_frame, {});
+    jetway::Bytes output;
+    topics.write_to(output);
+    REQUIRE(!output.empty());
+    CHECK(jetway::detail::frame_size(output.data()) < max_frame);
+}

@@ -123,7 +123,8 @@ export class Publisher {
   /** Forgets a name and its values. Returns false if no publish() waits for this news. */
   refuse(text: string, error: JetwayError): boolean {
     const name = this.#names.get(text);
-    if (name !== undefined) {
+    // `too-large` refuses one message, so an accepted name keeps its other values.
+    if (name !== undefined && (error.code !== "too-large" || name.pending !== undefined)) {
       name.refusal = error;
       this.#names.delete(text);
     }

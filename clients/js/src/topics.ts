@@ -192,6 +192,11 @@ export class Topics {
     if (this.#publisher.dataMax === Infinity) {
       this.#publisher.dataMax = DEFAULT_FRAME_MAX - FRAME_RESERVE;
     }
+    for (const [id, { goal, isSent }] of this.#waits) {
+      if (goal === "flushed" && isSent && this.#state === "up") {
+        this.#finish(id, new JetwayError("link-lost", "the connection broke before the router confirmed the messages"));
+      }
+    }
     this.#state = "away";
     this.#trim(now);
     this.#frames = new Queue();

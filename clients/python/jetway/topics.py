@@ -215,7 +215,8 @@ class Topics:
             self._end(call)
 
     def _refused(self, name: str, code: str, message: str) -> None:
-        self.outbox.forget(name)
+        if code != "too-large":  # that refuses one message, and not its name
+            self.outbox.forget(name)
         self._refuse(name, not_run(_error(name, code, message)), self._syncing)
 
     def _refuse(self, name: str, error: JetwayError, waiting: Calls) -> None:

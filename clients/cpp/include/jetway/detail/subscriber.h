@@ -29,7 +29,7 @@ public:
         : id_(id), filter_(std::move(filter)), options_(options), began_(now) {}
 
     // Subscribes, unless this connection has the subscription already.
-    void open(Bytes& output, Time now) {
+    void open(Bytes& output, std::size_t max_frame, Time now) {
         if (error_ || std::exchange(is_open_, true)) {
             return;
         }
@@ -38,7 +38,7 @@ public:
             options.emplace_back("ageMs", std::chrono::ceil<Duration>(now - began_).count());
             options.emplace_back("after", positions_);
         }
-        if (!shown_.empty()) {
+        if (!shown_.empty() && shown_bytes_ <= max_frame / 2) {
             std::map<std::string, Value::Array> shown;
             for (const auto& [source, topic] : shown_) {
                 shown[source].emplace_back(topic);

@@ -61,7 +61,7 @@ public:
         Entry entry{Subscriber(id, filter, options, now), std::move(changed)};
         if (is_flowing()) {
             publisher_.write_to(control_);  // it must not get earlier messages
-            entry.subscriber.open(control_, now);
+            entry.subscriber.open(control_, max_frame_, now);
         }
         subscriptions_.emplace(id, std::move(entry));
         return id;
@@ -115,6 +115,7 @@ public:
             return;
         }
         unusable_.reset();
+        max_frame_ = max_frame;
         publisher_.restore(control_, max_frame, report_);
         state_ = State::held;
         resume(now);
@@ -126,7 +127,7 @@ public:
             report_overflow();
             publisher_.write_to(control_);
             for (auto& [id, entry] : subscriptions_) {
-                entry.subscriber.open(control_, now);
+                entry.subscriber.open(control_, max_frame_, now);
             }
         }
     }
@@ -229,7 +230,9 @@ private:
     }
 
     void refused(const std::string& name, const JetwayError& why) {
-        publisher_.forget(name);
+        if (why.code != "too-large") {  // that refuses one message, and not its name
+            publisher_.forget(name);
+        }
         bool is_awaited = false;
         for (auto& [id, sync] : written_syncs_) {
             if (sync.name == name) {
@@ -277,6 +280,7 @@ private:
     const Report report_;
     State state_ = State::starting;
     std::optional<JetwayError> unusable_;
+    std::size_t max_frame_ = 0;
     Publisher publisher_;
     std::uint64_t unreported_ = 0;  // dropped messages
     std::map<std::uint32_t, Entry> subscriptions_;
