@@ -13,7 +13,7 @@ namespace {
 constexpr base::Duration silent_caller_timeout = std::chrono::seconds(15);
 constexpr base::Duration suspended_caller_pause = std::chrono::seconds(5);
 constexpr base::Duration kept_item_timeout = std::chrono::hours(1);
-constexpr base::Duration item_ack_interval = std::chrono::milliseconds(30);
+constexpr base::Duration item_ack_interval = std::chrono::milliseconds(10);
 // A caller's hang-up can look like an outage. Its CANCEL then follows within this time.
 constexpr base::Duration hang_up_cancel_delay = std::chrono::seconds(2);
 constexpr base::Duration stale_cancel_delay = std::chrono::seconds(10);  // after a resumption
@@ -213,7 +213,8 @@ void FileJob::on_exit(const base::Result<base::Bytes>& result) {
     worker_.run_time = std::max<base::Duration>(
         {worker_.loop.now() - since_, worker_.run_time * 7 / 8, std::chrono::milliseconds(1)});
     if (!item_.wants_folder) {
-        return on_output(files_->output_opener()());
+        on_output(files_->output_opener()());
+        return worker_.start_next();  // the next review can be a millisecond away
     }
     enter(Phase::packing);
     packing_.emplace(worker_.loop, files_->output_opener(),

@@ -20,7 +20,8 @@ struct FileWorker {
     ScratchFolder scratch;
     bool has_paths = false;           // otherwise the files are the command's stdin and stdout
     std::function<void()> on_change;  // it destroys no job
-    base::Duration run_time{};        // of recent commands; zero after a failure
+    std::function<void()> start_next;
+    base::Duration run_time{};  // of recent commands; zero after a failure
     base::Duration receive_time{};
     std::size_t failures_in_row = 0;
     bool is_stopping = false;

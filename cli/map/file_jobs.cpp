@@ -12,7 +12,8 @@ FileJobs::FileJobs(client::Client& client, ExecPool& pool, Options options)
               .pool = pool,
               .scratch = ScratchFolder(client.runtime().loop()),
               .has_paths = options_.has_paths,
-              .on_change = [this] { timer_.set(worker_.loop.now()); }},
+              .on_change = [this] { timer_.set(worker_.loop.now()); },
+              .start_next = [this] { worker_.is_stopping ? void() : start_jobs(); }},
       slots_(options_.jobs),
       timer_(worker_.loop, [this] { review(); }) {
     client.on_direct_call(std::bind_front(&FileJobs::on_direct_call, this));

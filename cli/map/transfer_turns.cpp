@@ -11,6 +11,7 @@ namespace {
 constexpr std::uint64_t under_way_min = 16U << 10U;
 // Only the end of a larger file meets the next one. Until then, TCP finds the rate by itself.
 constexpr std::uint64_t paced_windows = 4;
+constexpr double gain_min = 1.2;  // a rate that grows less counts as unchanged
 
 std::uint64_t under_way(const Transfer& transfer) {
     return transfer.allowed - std::min(transfer.allowed, transfer.arrived);
@@ -25,10 +26,11 @@ void TransferTurns::review(std::vector<Transfer*> transfers, base::Duration roun
                now >= one->moved_at + std::chrono::seconds(2) + 4 * round_trip;
     });
     measure(transfers.empty(), round_trip, now);
-    room_ = window_;
+    std::uint64_t used = 0;
     for (const Transfer* one : transfers) {
-        room_ -= std::min({room_, share_of(*one), under_way(*one)});
+        used += std::min(share_of(*one), under_way(*one));
     }
+    make_room(used, now - std::exchange(reviewed_at_, now));
     std::ranges::stable_sort(
         transfers, {}, [](const Transfer* one) { return std::pair(one->turn == 0, one->turn); });
     for (Transfer* one : transfers) {
@@ -36,9 +38,22 @@ void TransferTurns::review(std::vector<Transfer*> transfers, base::Duration roun
     }
 }
 
+// The pace is the measured rate if the window is just full, and a quarter more if it is half full.
+// Below that, the line would fall idle, so nothing waits for the pace.
+void TransferTurns::make_room(std::uint64_t used, Seconds elapsed) {
+    const auto window = static_cast<double>(window_);
+    const double pace = std::max(0.0, 1.5 * window - 0.5 * static_cast<double>(used));
+    credit_ =
+        std::clamp(credit_, -window / 4, window / 8) + pace * std::min(1.0, elapsed / window_time_);
+    const auto room_below = [used](std::uint64_t limit) { return limit - std::min(limit, used); };
+    room_ = is_steady_ ? std::clamp(static_cast<std::uint64_t>(std::max(0.0, credit_)),
+                                    room_below(window_ / 2), room_below(2 * window_))
+                       : room_below(window_);
+}
+
 // A small file would end before a connection that was idle has reached the line's rate.
 std::uint64_t TransferTurns::share_of(const Transfer& transfer) const {
-    constexpr std::size_t small_files_at_once = 3;
+    constexpr std::size_t small_files_at_once = 2;
     const bool is_small = transfer.size < paced_windows * window_;
     return window_ / std::max(width_, is_small ? small_files_at_once : 1);
 }
@@ -63,7 +78,9 @@ void TransferTurns::extend(Transfer& transfer, base::Instant now) {
                            transfer.size - std::min(transfer.size, paced_windows * window_)}));
     const bool is_worth_telling = allowed == transfer.size || under_way(transfer) == 0 ||
                                   allowed - transfer.allowed >= share_of(transfer) / 32;
-    transfer.allowed = is_worth_telling ? allowed : transfer.allowed;
+    if (is_worth_telling) {
+        credit_ -= static_cast<double>(allowed - std::exchange(transfer.allowed, allowed));
+    }
 }
 
 Transfer TransferTurns::admit(std::uint64_t size, base::Instant now) {
@@ -76,30 +93,33 @@ Transfer TransferTurns::admit(std::uint64_t size, base::Instant now) {
     return transfer;
 }
 
-// The window keeps the line busy while acknowledgements come in steps, and wait in its other queue.
+// Until the rate is steady, the window has a margin that lets it grow.
 void TransferTurns::measure(bool is_idle, base::Duration round_trip, base::Instant now) {
-    using Seconds = std::chrono::duration<double>;
+    using namespace std::chrono_literals;
     constexpr std::uint64_t window_min = 128U << 10U;
     if (period_began_ == base::never || (arrived_ == 0 && is_idle)) {
         period_began_ = now;
     }
     const Seconds elapsed = now - period_began_;
-    const Seconds window_time = 1.5 * round_trip + std::chrono::milliseconds(60);
-    const double rate = static_cast<double>(arrived_) / std::max(elapsed, window_time).count();
+    window_time_ = std::max<Seconds>(60ms, 1.5 * round_trip + (is_steady_ ? 10ms : 60ms));
+    const double rate = static_cast<double>(arrived_) / std::max(elapsed, window_time_).count();
+    const double line_rate = is_steady_ ? peak_rate_ : std::max(rate, peak_rate_);
     window_ = std::max({window_min, width_ * under_way_min,
-                        static_cast<std::uint64_t>(std::max(rate, rate_) * window_time.count())});
-    if (elapsed >= std::max(Seconds(1), 4 * window_time)) {
+                        static_cast<std::uint64_t>(line_rate * window_time_.count())});
+    if (elapsed >= std::max(Seconds(1), 4 * window_time_)) {
+        is_steady_ = rate < gain_min * peak_rate_;
         if (std::exchange(has_refused_, false)) {
+            peak_rate_ = std::min(0.995 * peak_rate_, 1.5 * rate);  // the line may have slowed down
             end_period(rate);
         }
         rate_ = std::max(rate_, rate);
+        peak_rate_ = std::max(peak_rate_, rate);
         period_began_ = now;
         arrived_ = 0;
     }
 }
 
 void TransferTurns::end_period(double rate) {
-    constexpr double gain_min = 1.2;
     constexpr int trial_interval_max = 32;
     const bool is_trial = width_before_ > 0;
     if (is_trial && rate < gain_min * rate_) {

@@ -4,6 +4,10 @@
 // and some fall to a fraction of its rate. So all files share one window of bytes that are under way,
 // and the oldest file gets it first. The next one begins with what that one leaves.
 //
+// With files in both directions, acknowledgements wait in the line's other queue and arrive in bursts.
+// A strict window would answer each burst with another one, and the directions would idle in turn.
+// So once the rate is steady, bytes are allowed at an even pace, which the window only adjusts.
+//
 // But the limit may be one worker's line, and not the caller's. So it sometimes divides the window
 // among twice as many files, and keeps that if the rate grows.
 #pragma once
@@ -33,6 +37,9 @@ public:
     Transfer admit(std::uint64_t size, base::Instant now);
 
 private:
+    using Seconds = std::chrono::duration<double>;
+
+    void make_room(std::uint64_t used, Seconds elapsed);
     void measure(bool is_idle, base::Duration round_trip, base::Instant now);
     void end_period(double rate);
     void extend(Transfer& transfer, base::Instant now);
@@ -41,9 +48,14 @@ private:
     std::size_t width_ = 1;         // so many files divide the window
     std::size_t width_before_ = 0;  // during a trial
     std::uint64_t window_ = 0;
-    std::uint64_t room_ = 0;  // in the window
+    Seconds window_time_{};
+    std::uint64_t room_ = 0;  // so many bytes may be allowed now
+    double credit_ = 0;       // bytes that the pace has earned
+    base::Instant reviewed_at_{};
     std::uint64_t turns_ = 0;
-    double rate_ = 0;  // bytes a second
+    double rate_ = 0;       // the most bytes a second since the last trial began
+    double peak_rate_ = 0;  // it outlasts a short stall
+    bool is_steady_ = false;
     base::Instant period_began_ = base::never;
     std::uint64_t arrived_ = 0;
     bool has_refused_ = false;

@@ -84,6 +84,41 @@ TEST_SUITE("map") {
         CHECK(outcome.under_way_max < 300'000);
     }
 
+    TEST_CASE("acknowledgements that come in bursts don't make the files leave in bursts") {
+        TransferTurns turns;
+        std::list<Transfer> all;
+        std::uint64_t total = 0;
+        int ticks_with_bytes = 0;
+        for (int tick = 0; tick < 2'000; ++tick) {  // each has 10 ms, and the line 5 MB/s
+            const base::Instant now(std::chrono::milliseconds(10 * tick));
+            std::uint64_t burst = tick % 5 == 0 ? 250'000 : 0;
+            std::vector<Transfer*> unfinished;
+            std::erase_if(all, [](const Transfer& one) { return one.arrived == one.size; });
+            const auto allowed = [&all] {
+                std::uint64_t sum = 0;
+                std::ranges::for_each(all, [&sum](const Transfer& one) { sum += one.allowed; });
+                return sum;
+            };
+            for (Transfer& one : all) {
+                const std::uint64_t step = std::min(burst, one.allowed - one.arrived);
+                burst -= step;
+                total += step;
+                one.arrived += step;
+                one.moved_at = now;
+                turns.on_arrived(step);
+                unfinished.push_back(&one);
+            }
+            const std::uint64_t before = allowed();
+            turns.review(unfinished, std::chrono::milliseconds(80), now);
+            for (Transfer next; (next = turns.admit(1'000'000, now)).turn != 0;) {
+                all.push_back(next);
+            }
+            ticks_with_bytes += allowed() > before ? 1 : 0;
+        }
+        CHECK(total > 98'000'000);
+        CHECK(ticks_with_bytes > 1'500);  // a strict window moves in about 400
+    }
+
     TEST_CASE("no name in a worker's folder leads out of it") {
         for (const std::string& name :
              std::vector<std::string>{"fine", "../x", "a/../../x", "/x", "", ".", {"a\0b", 3}}) {
