@@ -57,6 +57,11 @@ int run_map_calls(const MapOptions& options, MapInputs& inputs, client::Client& 
                                  " was moved, removed or unmounted meanwhile, so it lacks outputs: "
                                  "the same command makes them again"};
     }
+    if (exit_code == exit_yes && !failure && inputs.vanished() > 0) {
+        failure = {"failed",
+                   console::format_plural(inputs.vanished(), "input") +
+                       " disappeared without an output: was a folder moved or unmounted?"};
+    }
     if (failure) {
         report.remark(failure->detail);
         exit_code = exit_code_of(failure->code);

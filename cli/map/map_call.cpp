@@ -275,7 +275,8 @@ void MapCall::on_content(base::ByteView bytes, bool is_last) {
     }
     if (is_last) {
         channel_->end();
-        if (const std::string stamp = stamp_of(task->input, caller_.options);
+        if (const std::string stamp =
+                stamp_of(task->input, caller_.options, input_.file ? input_.file->get() : -1);
             !stamp.empty() && stamp != stamp_) {
             return end(Ending::returned, {"changed", "the file changes while it is converted"},
                        Trouble::input_changed);

@@ -129,6 +129,10 @@ base::Result<void> MapInputs::find_clash(bool ignores_case) const {
         if (hash(canonical_place(one->output, ignores_case)) != *clash) {
             continue;
         }
+        if (clash != twice && !options_.list.empty() && has_stamp(one->output)) {
+            return base::Error{"usage", "the list includes earlier outputs, such as " +
+                                            one->output + ": leave them out of it"};
+        }
         if (clash != twice) {
             return base::Error{
                 "usage", "the output of " + one->text + " would be " + one->output +
@@ -165,6 +169,7 @@ base::Result<void> MapInputs::survey() {
             return *one->problem;
         }
         ++(is_skipped ? skipped_ : known_left_);
+        ++unvisited_;
     }
     if (!all.irregular().empty()) {
         complain(std::string(options_.list.empty() ? "" : "listed folders, ") +
@@ -176,6 +181,7 @@ base::Result<void> MapInputs::survey() {
 
 std::optional<MapInput> MapInputs::next() {
     while (std::optional<MapInput> one = lines_ ? lines_->next() : files_->next()) {
+        unvisited_ -= std::min<std::uint64_t>(unvisited_, 1);
         if (std::error_code failed; needs_run(*one)) {
             known_left_ -= std::min<std::uint64_t>(known_left_, 1);
             const std::uint64_t size = lines_ ? 0 : std::filesystem::file_size(one->text, failed);
@@ -198,9 +204,11 @@ void MapInputs::report_outdated() const {
         }
     }
     if (count > 0) {
-        complain(
-            console::format_plural(count, "output") + " may be out of date" +
-            (options_.updates ? "" : ": the same command with --update makes such outputs again"));
+        complain(console::format_plural(count, "output") + " may be out of date" +
+                 (options_.updates
+                      ? ""
+                      : ": the same command with --update replaces such outputs. If these "
+                        "are other inputs with the same names, choose another --out instead"));
     }
 }
 

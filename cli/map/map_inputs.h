@@ -1,6 +1,8 @@
 // MapInputs: those files or lines of `jetway map` that need a run, one at a time.
 #pragma once
 
+#include <algorithm>
+
 #include "cli/map/input_sources.h"
 
 namespace jetway::cli {
@@ -20,6 +22,8 @@ public:
     std::uint64_t known_left() const { return lines_ ? lines_->known_left() : known_left_; }
     bool knows_total() const { return !lines_ || lines_->knows_total(); }
     std::uint64_t skipped() const { return skipped_; }
+    // At the end: so many files that needed a run were no longer found.
+    std::uint64_t vanished() const { return std::min(known_left_, unvisited_); }
     std::optional<base::Error> failure() const { return lines_ ? lines_->failure() : std::nullopt; }
 
 private:
@@ -33,6 +37,7 @@ private:
     std::optional<InputFiles> files_;
     std::optional<InputLines> lines_;
     std::uint64_t known_left_ = 0;
+    std::uint64_t unvisited_ = 0;  // with those that have an output
     std::uint64_t skipped_ = 0;
     std::uint64_t outdated_lines_ = 0;
     bool has_ended_ = false;

@@ -25,9 +25,10 @@ base::Result<void> disk_result(int returned) {
 
 }  // namespace
 
-std::string stamp_of(const MapInput& input, const MapOptions& options) {
+std::string stamp_of(const MapInput& input, const MapOptions& options, int opened) {
     struct stat found {};
-    if (options.has_files() && ::stat(input.text.c_str(), &found) != 0) {
+    if (options.has_files() && ::stat(input.text.c_str(), &found) != 0 &&
+        (opened < 0 || ::fstat(opened, &found) != 0)) {
         return {};
     }
     std::string headers;

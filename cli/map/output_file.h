@@ -11,8 +11,9 @@
 
 namespace jetway::cli {
 
-// The size and the modification time of a file, and a hash of the headers. It is empty if the file is gone.
-std::string stamp_of(const MapInput& input, const MapOptions& options);
+// The size and the modification time of a file, and a hash of the headers.
+// If its path is gone, the stamp is that of the `opened` descriptor, or else empty.
+std::string stamp_of(const MapInput& input, const MapOptions& options, int opened = -1);
 bool has_stamp(const std::string& output);
 // True if the input's output was made from something else. Without a stamp, their times decide.
 bool is_outdated(const MapInput& input, const MapOptions& options);

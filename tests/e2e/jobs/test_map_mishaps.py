@@ -68,6 +68,32 @@ class Outputs(GatedMesh):
         self.assertEqual(caller.wait(30), 1)
         self.assertIn("was moved, removed or unmounted", caller.text())
 
+    def test_a_map_fails_if_inputs_disappear_before_their_turn(self):
+        self.write({str(number): b"1" for number in range(20)})
+        (self.world.folder / "card").mkdir()
+        last = self.world.write("card/x", "2")
+        self.gated_worker()
+        caller = self.begin_map(last.parent)
+        caller.expected = (1,)
+        until(self.runs)
+        last.unlink()
+        self.passes.write(b"." * 20)
+        self.assertEqual(caller.wait(30), 1)
+        self.assertIn("1 input disappeared", caller.text())
+
+    def test_an_input_that_grows_and_is_then_moved_is_not_done(self):
+        self.write({"a": b"half"})
+        self.worker(f"{COPY}; echo rest >>{self.inputs}/a; mv {self.inputs}/a {self.world.folder}/moved", "--files")
+        self.fails(self.map(), 1, "0 done, 1 failed")
+        self.assertEqual(self.outputs(), {})
+
+    def test_a_list_with_earlier_outputs_is_refused_with_that_cause(self):
+        self.write({"a": b"1"})
+        self.worker("cat")
+        for listed, code, words in ("a\n", 0, "1 done"), ("a\ndone/a\n", 2, "includes earlier outputs"):
+            self.fails(self.at("hub", "map", "work", "--files-from", "-", "--out", "done", stdin=listed,
+                               inside=["env", "-C", self.inputs]), code, words)
+
     def test_a_bad_header_is_refused_and_holds_no_slot(self):
         self.write({"a": b"1"})
         self.worker("cat")
