@@ -187,7 +187,8 @@ void MapCall::give(MapTask next, const Transfer& admitted) {
     upload = {.size = item.size,
               .allowed = is_kept ? std::min(admitted.allowed, item.size) : item.size,
               .turn = admitted.turn,
-              .moved_at = since};
+              .moved_at = since,
+              .total_before = admitted.total_before};
     pace();
     channel_->send(item);
     channel_->send_file(input_, 0);

@@ -164,9 +164,14 @@ void MapScheduler::review_outages() {
 
 // --- Workers
 
-// True if its input has waited at a busy worker for longer than another upload would take.
+// True if its input crawls through a worker's own slow line, or has waited at a busy worker for longer
+// than another upload would take.
 // If the worker had promised a slot, or the upload has stalled, it may only be the line, which gets more time.
 bool MapScheduler::is_stranded(const MapCall& call) const {
+    if (call.phase == Phase::working && loop_.now() >= call.since + std::chrono::seconds(2) &&
+        uploads_.is_left_behind(call.upload)) {
+        return true;
+    }
     const base::Duration upload_time = call.upload.moved_at - call.since;
     return call.phase == Phase::working && call.reports_start() && call.started_at == base::never &&
            loop_.now() >=

@@ -7,6 +7,7 @@ namespace jetway::cli {
 
 namespace {
 
+constexpr std::uint64_t window_min = 128U << 10U;
 // A file that has begun always has so much under way, or its worker would give it up.
 constexpr std::uint64_t under_way_min = 16U << 10U;
 // Only the end of a larger file meets the next one. Until then, TCP finds the rate by itself.
@@ -27,10 +28,12 @@ void TransferTurns::review(std::vector<Transfer*> transfers, base::Duration roun
     });
     measure(transfers.empty(), round_trip, now);
     std::uint64_t used = 0;
+    bool is_paced = is_steady_ && window_ > window_min;
     for (const Transfer* one : transfers) {
         used += std::min(share_of(*one), under_way(*one));
+        is_paced = is_paced && under_way(*one) <= window_;  // or else TCP sets its pace
     }
-    make_room(used, now - std::exchange(reviewed_at_, now));
+    make_room(used, is_paced, now - std::exchange(reviewed_at_, now));
     std::ranges::stable_sort(
         transfers, {}, [](const Transfer* one) { return std::pair(one->turn == 0, one->turn); });
     for (Transfer* one : transfers) {
@@ -40,15 +43,15 @@ void TransferTurns::review(std::vector<Transfer*> transfers, base::Duration roun
 
 // The pace is the measured rate if the window is just full, and a quarter more if it is half full.
 // Below that, the line would fall idle, so nothing waits for the pace.
-void TransferTurns::make_room(std::uint64_t used, Seconds elapsed) {
+void TransferTurns::make_room(std::uint64_t used, bool is_paced, Seconds elapsed) {
     const auto window = static_cast<double>(window_);
     const double pace = std::max(0.0, 1.5 * window - 0.5 * static_cast<double>(used));
     credit_ =
         std::clamp(credit_, -window / 4, window / 8) + pace * std::min(1.0, elapsed / window_time_);
     const auto room_below = [used](std::uint64_t limit) { return limit - std::min(limit, used); };
-    room_ = is_steady_ ? std::clamp(static_cast<std::uint64_t>(std::max(0.0, credit_)),
-                                    room_below(window_ / 2), room_below(2 * window_))
-                       : room_below(window_);
+    room_ = is_paced ? std::clamp(static_cast<std::uint64_t>(std::max(0.0, credit_)),
+                                  room_below(window_ / 2), room_below(2 * window_))
+                     : room_below(window_);
 }
 
 // A small file would end before a connection that was idle has reached the line's rate.
@@ -88,15 +91,21 @@ Transfer TransferTurns::admit(std::uint64_t size, base::Instant now) {
     if (size <= negligible_bytes) {
         return {.size = size, .allowed = size, .turn = ++turns_, .moved_at = now};
     }
-    Transfer transfer{.size = size};
+    Transfer transfer{.size = size, .total_before = total_};
     extend(transfer, now);
     return transfer;
+}
+
+bool TransferTurns::is_left_behind(const Transfer& transfer) const {
+    const std::uint64_t meanwhile = total_ - transfer.total_before;
+    return transfer.size > window_min && transfer.arrived < transfer.size &&
+           meanwhile > 2 * transfer.size &&
+           meanwhile > std::max<std::size_t>(16, 4 * width_) * transfer.arrived;
 }
 
 // Until the rate is steady, the window has a margin that lets it grow.
 void TransferTurns::measure(bool is_idle, base::Duration round_trip, base::Instant now) {
     using namespace std::chrono_literals;
-    constexpr std::uint64_t window_min = 128U << 10U;
     if (period_began_ == base::never || (arrived_ == 0 && is_idle)) {
         period_began_ = now;
     }

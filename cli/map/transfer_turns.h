@@ -26,20 +26,26 @@ struct Transfer {
     std::uint64_t counted = 0;  // by the owner
     std::uint64_t turn = 0;     // its place in the order; 0 while it waits for one
     base::Instant moved_at{};
+    std::uint64_t total_before = 0;  // the bytes of all files that had arrived when it was admitted
 };
 
 class TransferTurns {
 public:
-    void on_arrived(std::uint64_t bytes) { arrived_ += bytes; }
+    void on_arrived(std::uint64_t bytes) {
+        arrived_ += bytes;
+        total_ += bytes;
+    }
     // Raises `allowed` of these unfinished transfers. Call it before each series of admit().
     void review(std::vector<Transfer*> transfers, base::Duration round_trip, base::Instant now);
     // Returns the transfer of a new file, which has no turn if it must wait.
     Transfer admit(std::uint64_t size, base::Instant now);
+    // True if an admitted file is so much slower than the others that its worker's line is the cause.
+    bool is_left_behind(const Transfer& transfer) const;
 
 private:
     using Seconds = std::chrono::duration<double>;
 
-    void make_room(std::uint64_t used, Seconds elapsed);
+    void make_room(std::uint64_t used, bool is_paced, Seconds elapsed);
     void measure(bool is_idle, base::Duration round_trip, base::Instant now);
     void end_period(double rate);
     void extend(Transfer& transfer, base::Instant now);
@@ -57,7 +63,8 @@ private:
     double peak_rate_ = 0;  // it outlasts a short stall
     bool is_steady_ = false;
     base::Instant period_began_ = base::never;
-    std::uint64_t arrived_ = 0;
+    std::uint64_t arrived_ = 0;  // in this period
+    std::uint64_t total_ = 0;
     bool has_refused_ = false;
     int trial_interval_ = 2;  // in periods
     int periods_since_trial_ = 0;

@@ -119,6 +119,20 @@ TEST_SUITE("map") {
         CHECK(ticks_with_bytes > 1'500);  // a strict window moves in about 400
     }
 
+    TEST_CASE("a file is left behind only if others cross the line much faster") {
+        TransferTurns turns;
+        turns.on_arrived(50'000'000);
+        Transfer file = turns.admit(1'000'000, {});
+        turns.on_arrived(file.arrived = 300'000);
+        CHECK_FALSE(turns.is_left_behind(file));
+        turns.on_arrived(2'000'000);
+        CHECK_FALSE(turns.is_left_behind(file));
+        turns.on_arrived(10'000'000);
+        CHECK(turns.is_left_behind(file));
+        file.arrived = file.size;
+        CHECK_FALSE(turns.is_left_behind(file));
+    }
+
     TEST_CASE("no name in a worker's folder leads out of it") {
         for (const std::string& name :
              std::vector<std::string>{"fine", "../x", "a/../../x", "/x", "", ".", {"a\0b", 3}}) {
