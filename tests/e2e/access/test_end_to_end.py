@@ -131,7 +131,7 @@ class BehindAHostileRelay(AccessMesh):
     def test_pool_notices_beyond_a_machines_share_are_counted(self):
         _, c, _ = self.mesh()
         self.assertEqual(c.ask("status")["counters"]["skipped"], 0)
-        wants = ({"code": "pool-want", "message": "", "destination": f"pool-{number}"} for number in range(3000))
+        wants = ({"code": "pool-want", "message": "", "destination": f"pool-{number}"} for number in range(6000))
         self.relay.forge("c", b"".join(forged("c", source="router@x", destination="router@c", error=want, data=1)
                                        for want in wants))
         until(lambda: c.ask("status")["counters"]["skipped"] > 0)
