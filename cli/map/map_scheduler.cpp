@@ -168,18 +168,20 @@ void MapScheduler::review_outages() {
 // than another upload would take.
 // If the worker had promised a slot, or the upload has stalled, it may only be the line, which gets more time.
 bool MapScheduler::is_stranded(const MapCall& call) const {
-    if (call.phase == Phase::working && loop_.now() >= call.since + std::chrono::seconds(2) &&
+    if (call.phase != Phase::working || !call.reports_start() || call.started_at != base::never) {
+        return false;
+    }
+    if (loop_.now() >= call.since + std::chrono::seconds(2) &&
         uploads_.is_left_behind(call.upload)) {
         return true;
     }
     const base::Duration upload_time = call.upload.moved_at - call.since;
-    return call.phase == Phase::working && call.reports_start() && call.started_at == base::never &&
-           loop_.now() >=
-               call.upload.moved_at +
-                   std::max<base::Duration>(
-                       upload_time,
-                       std::chrono::seconds(
-                           call.is_idle || call.upload.arrived < call.upload.size ? 10 : 1));
+    return loop_.now() >=
+           call.upload.moved_at +
+               std::max<base::Duration>(
+                   upload_time,
+                   std::chrono::seconds(
+                       call.is_idle || call.upload.arrived < call.upload.size ? 10 : 1));
 }
 
 void MapScheduler::employ(MapCall& call) {
