@@ -73,7 +73,7 @@ void add_outbound_jobs(Outbound& all, const Calls& calls) {
 }  // namespace
 
 Outbound Outbound::of(const Router& router, base::Instant opened_until) {
-    Outbound all{.has_envelopes = router.forwarder().flow().waiting() > 0};
+    Outbound all{.has_envelopes = router.forwarder().flow().held().waiting() > 0};
     add_outbound_streams(all, router.stream_ends(), opened_until);
     add_outbound_links(all, router);
     add_outbound_jobs(all, router.calls());

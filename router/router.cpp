@@ -569,10 +569,10 @@ void Router::on_hold(Connection& connection, const envelope::Frame& frame) {
         ++connection.terminal.counters().skipped;
     } else if (frame.kind == Kind::hold) {
         refresh();
-        forwarder_.flow().on_hold(*neighbour, *destination, now_,
-                                  envelope::read_allowance(frame.body));
+        forwarder_.flow().held().on_hold(*neighbour, *destination, now_,
+                                         envelope::read_allowance(frame.body));
     } else {
-        forwarder_.flow().on_resume(*neighbour, *destination, now_);
+        forwarder_.flow().held().on_resume(*neighbour, *destination, now_);
     }
 }
 

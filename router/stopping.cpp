@@ -36,8 +36,8 @@ bool Router::hand_over_clients(base::Instant now) {
     if (!restart_.hand_over_clients(now)) {
         return false;
     }
-    forwarder_.flow().stop();
-    return has_passed_on && !has_stalled_link && forwarder_.flow().waiting() == 0 &&
+    forwarder_.flow().held().stop();
+    return has_passed_on && !has_stalled_link && forwarder_.flow().held().waiting() == 0 &&
            !tunnels_.has_unacknowledged();
 }
 

@@ -334,7 +334,7 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
                  {"reason", reason},
                  {"queuedBytes", queued_at(router.connections, by)},
                  {"held", ours ? holds.congested(by, std::string(address.service))
-                               : holds.held(view.machine, address.service) != nullptr},
+                               : holds.held().find(view.machine, address.service) != nullptr},
                  {"ageMs", std::max<std::int64_t>(0, base::to_microseconds(age)) / 1'000}});
         };
         if (ours) {

@@ -336,11 +336,11 @@ Json requests_json(const RequestQueue& queue) {
 
 Json holds_json(const Forwarder& forwarder) {
     const FlowControl& holds = forwarder.flow();
-    return {{"destinations", holds.destinations()},
+    return {{"destinations", holds.held().size()},
             {"told", holds.sent_holds()},
             {"toldEver", forwarder.counters().holds_sent},
-            {"waiting", holds.waiting()},
-            {"waitingBytes", holds.waiting_bytes()}};
+            {"waiting", holds.held().waiting()},
+            {"waitingBytes", holds.held().waiting_bytes()}};
 }
 
 Json streams_json(const StreamCounters& counters) {

@@ -152,7 +152,7 @@ EventFeed::Held held_now(const FlowControl& holds, const WorkerPools& pools,
             held.emplace("link " + neighbour->name, since);
         }
     }
-    holds.for_each_held(
+    holds.held().for_each(
         [&](const std::string& machine, const std::string& service, const auto& one) {
             held.emplace(envelope::make_address(service, machine),
                          one.until - options.terminal.hold_timeout);

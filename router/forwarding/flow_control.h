@@ -5,22 +5,15 @@
 //   it makes progress ──────────────────► they are allowed as many bytes
 //   it falls below its low mark ────────► they get a RESUME
 //
-//   the next router sends a HOLD ───────► envelopes for that destination wait here, and their
-//                                         senders get a HOLD
-//   it allows some bytes ───────────────► as many go on, and their senders are allowed as many
-//   it sends a RESUME ──────────────────► the envelopes go on, some at a time; after the last one,
-//                                         their senders get a RESUME
-//
 // A queue is that of a link, that of a client's connection, or the backlog of one name in a client.
 //
 // A listener of events is *stalled* if its queue, or one on the way to it, makes no progress for
-// `stall_timeout` while the other listeners wait. Nobody is held for it then, and it gets no copies
+// `listener_stall_timeout` while the other listeners wait. Nobody is held for it then, and it gets no copies
 // until there is progress.
 //
-// Promises: waiting envelopes use no more memory than limits.held. A hold ends after
-// limits.hold_timeout without progress, and envelopes that still wait then are refused.
-// Left to others: HeldSenders tells the senders. Forwarder sends the envelopes that have waited, or
-// refuses them.
+// Promises: a hold ends after limits.hold_timeout without progress.
+// Left to others: HeldSenders tells the senders. HeldDestinations keeps the envelopes for which the
+// next router has sent a HOLD.
 #pragma once
 
 #include <compare>
@@ -32,6 +25,7 @@
 #include <vector>
 
 #include "router/connections/counters.h"
+#include "router/forwarding/held_destinations.h"
 #include "router/forwarding/held_senders.h"
 #include "router/forwarding/paths.h"
 #include "router/forwarding/transmitter.h"
@@ -49,27 +43,8 @@ struct QueueHold {
     bool is_on() const { return reason != 0; }
 };
 
-// A `service@machine` that the next router asked to hold.
-struct HeldDestination {
-    HoldReason reason = 0;
-    LinkId by = 0;               // the link that asked
-    base::Instant until{};       // envelopes that still wait then are refused
-    bool ending = false;         // the hold is over, and the waiting envelopes are being sent
-    base::Instant next_slice{};  // if `ending`: when the next of them are sent
-    WaitingQueue waiting;
-    std::int64_t allowance = 0;             // bytes that may go on in spite of the hold
-    base::Instant stalls_at = base::never;  // if events wait, and the route is suspect by then
-    bool is_stalled = false;
-};
-
 class FlowControl {
 public:
-    static constexpr std::size_t most_addresses = HeldSenders::addresses_max;
-    // So many are held at the same time. A machine gets half of what the others have left.
-    static constexpr std::size_t most_destinations = 8192;
-
-    static constexpr base::Duration stall_timeout = std::chrono::seconds(3);
-
     // All of these must outlive this object.
     FlowControl(const terminal::Options& options, ConnectionTable& connections,
                 const NeighbourTable& neighbours, const Paths& paths, Transmitter& transmitter,
@@ -84,7 +59,7 @@ public:
     void on_queued(const Connection& to, Transit& transit, base::Instant now) {
         // A HOLD names the service that the sender wrote. If that isn't this one, it may be quick.
         if (transmitter_.congested(to) && !transit.redirected && !is_stalled(to.terminal.id())) {
-            hold_sender(transit, reason_of(services_, {to.terminal.id(), {}}, now), now);
+            senders_.hold(transit, reason_of(services_, {to.terminal.id(), {}}, now), now);
         }
     }
     void on_queued(const Neighbour& to, Transit& transit, base::Instant now) {
@@ -114,18 +89,6 @@ public:
     void end_hold(QueueHold& hold, base::Instant now);
     bool has_queue_holds() const { return !queue_reasons_.empty(); }
 
-    // Call it before an envelope is sent to another machine. If its destination is held, the
-    // envelope is kept here.
-    enum class Keeping { not_held, waits, no_room, malformed };
-    Keeping keep(Transit& transit, base::Instant now);
-    // Call it if the link's queue is full. Returns true if the envelope waits here for room. Only those
-    // do that no HOLD could have stopped: large ones, and those that have waited for a route.
-    bool keep_for_link(Transit& transit, const Neighbour& link, base::Instant now);
-
-    // Handle a HOLD or a RESUME from a neighbour.
-    void on_hold(const Neighbour& by, std::string_view destination, base::Instant now,
-                 std::uint32_t allowance = 0);
-    void on_resume(const Neighbour& by, std::string_view destination, base::Instant now);
     // Sends a HOLD for all destinations, because this router stops.
     void hold_all(TerminalId client, base::Instant now) {
         senders_.send({.service = client}, envelope::Kind::hold, "*", now);
@@ -136,18 +99,12 @@ public:
     void forget(Sender sender) { senders_.forget(sender); }
     // Call it when the route table has changed.
     void on_table_changed(base::Instant now);
-    // Removes the envelopes whose machine has no route.
-    std::deque<WaitingQueue::Entry> take_unreachable();
-    // This router stops. What still waits goes on, into the headroom of the next queue.
-    void stop() { is_stopping_ = true; }
 
     // Call it at the end of every turn. It ends the holds that are over, and calls `go_on` for each
     // envelope that has waited. If `too_late` is true, the envelope must be refused.
-    using GoOn = std::function<void(Transit& transit, bool too_late)>;
+    using GoOn = HeldDestinations::GoOn;
     void turn(base::Instant now, const GoOn& go_on);
     base::Instant next_deadline() const;
-    // For a router that stops: removes envelopes that wait for held destinations.
-    std::deque<WaitingQueue::Entry> take_if(const WaitingQueue::Filter& is_wanted);
 
     using Pause = HeldSenders::Pause;
     std::vector<Pause> take_pauses() { return senders_.take_pauses(); }
@@ -170,25 +127,10 @@ public:
     }
     std::vector<std::pair<LinkId, base::Instant>> congested_links() const { return list(links_); }
 
-    const HeldDestination* held(std::string_view machine, std::string_view service) const {
-        return const_cast<FlowControl*>(this)->find_held(machine, service);
-    }
-    // True if envelopes for that machine wait here.
-    bool keeps_for(std::string_view machine) const;
+    HeldDestinations& held() { return held_; }
+    const HeldDestinations& held() const { return held_; }
     // True if nothing for the service should be sent to that machine now.
     bool held_at(const MachineEntry& machine, const ServiceEntry& service) const;
-    // Calls visit(machine, service, held) for each held destination.
-    template <typename Visit>
-    void for_each_held(Visit&& visit) const {
-        for (const auto& [machine, services] : held_) {
-            for (const auto& [service, held] : services) {
-                visit(machine, service, held);
-            }
-        }
-    }
-    std::size_t destinations() const;   // number of held destinations
-    std::size_t waiting() const;        // number of envelopes that wait for them
-    std::size_t waiting_bytes() const;  // the size of these envelopes
     std::size_t sent_holds() const { return senders_.size(); }
 
 private:
@@ -222,19 +164,7 @@ private:
     void review(Congestions& among, base::Instant now);
     void on_progress(Congestion& congestion, const QueueState& state, base::Instant now);
     void hold_for_link(const Neighbour& to, Transit& transit, base::Instant now);
-    bool delays_other_listeners(Transit& transit, LinkId link) const;
-    HeldDestination* find_held(std::string_view machine, std::string_view service);
-    bool has_used_its_bytes(std::string_view machine) const;
-    base::Instant due_at(const HeldDestination& held) const;
-    void review_route(const std::string& machine, HeldDestination& held, base::Instant now);
-    std::deque<WaitingQueue::Entry> take_allowed(HeldDestination& held, base::Instant now);
-    void release(const std::string& machine, const std::string& service, base::Instant now,
-                 const GoOn& go_on);
     bool held_everywhere(const std::string& service) const;
-
-    void hold_sender(Transit& transit, HoldReason reason, base::Instant now,
-                     HeldSenders::Tolerance tolerance = HeldSenders::Tolerance::none);
-    void end_reason(HoldReason reason, base::Instant now);
 
     const terminal::Options& options_;
     ConnectionTable& connections_;
@@ -243,14 +173,12 @@ private:
     Transmitter& transmitter_;
     const Destinations& destinations_;
     HeldSenders senders_;
-    HoldReason last_reason_ = 0;
+    HeldDestinations held_;
     HoldReason route_reason_ = 0;  // while many envelopes wait for a route
     std::set<HoldReason> queue_reasons_;
     Congestions services_;
     Congestions links_;
-    std::map<std::string, std::map<std::string, HeldDestination, std::less<>>, std::less<>> held_;
-    bool is_stopping_ = false;
-    bool changed_ = false;  // a hold has ended, or the route table has changed
+    bool has_table_changed_ = false;
 };
 
 }  // namespace jetway::router

@@ -549,7 +549,7 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
                                   .hops = static_cast<std::uint8_t>(transit.hops - 1),
                                   .pin = transit.pin};
     if (next == nullptr || !transmitter_.send(*next, header, transit, table(), now)) {
-        if (next == nullptr || !flow_.keep_for_link(transit, *next, now)) {
+        if (next == nullptr || !flow_.held().keep_for_link(transit, *next, now)) {
             refuser_.refuse(transit, Refusal::overloaded, "the queue to the next router is full",
                             now);
         }
@@ -592,16 +592,16 @@ Neighbour* Forwarder::tunnel_for(Transit& transit, base::Instant now) {
 // Keeps or refuses an envelope whose destination is held. Returns false if the destination isn't
 // held: then send the envelope.
 bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
-    switch (flow_.keep(transit, now)) {
-        case FlowControl::Keeping::not_held:
+    switch (flow_.held().keep(transit, now)) {
+        case HeldDestinations::Keeping::not_held:
             return false;
-        case FlowControl::Keeping::waits:
+        case HeldDestinations::Keeping::waits:
             break;
-        case FlowControl::Keeping::no_room:
+        case HeldDestinations::Keeping::no_room:
             refuser_.refuse(transit, Refusal::overloaded,
                             "too many envelopes wait for a held destination", now);
             break;
-        case FlowControl::Keeping::malformed:
+        case HeldDestinations::Keeping::malformed:
             parse(transit, now);  // refuses it
             break;
     }

@@ -133,12 +133,13 @@ public:
 
     // Envelopes that wait for a route, a held destination or a worker.
     std::size_t waiting() const {
-        return waiting_.size() + flow_.waiting() + calls_.pools().waiting() +
+        return waiting_.size() + flow_.held().waiting() + calls_.pools().waiting() +
                calls_.jobs().answers().uncounted() + calls_.jobs().gate().size() + outbox_.size();
     }
     // True if an envelope waits that a drain or a stop should see off.
     bool has_envelopes_under_way() const {
-        return waiting_.size() + flow_.waiting() > 0 || discards_.next_deadline() != base::never ||
+        return waiting_.size() + flow_.held().waiting() > 0 ||
+               discards_.next_deadline() != base::never ||
                calls_.jobs().answers().has_one_under_way();
     }
     Counters& counters() { return counters_; }

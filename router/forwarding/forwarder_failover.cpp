@@ -96,7 +96,7 @@ void Forwarder::refuse_unacknowledged(base::Instant now) {
     for (WaitingQueue::Entry& entry : outbox_.take_if([](const auto&) { return true; })) {
         refuse_job(entry.ready(now), Refusal::overloaded, "this router stops", now);
     }
-    for (WaitingQueue::Entry& entry : flow_.take_if([](const auto&) { return true; })) {
+    for (WaitingQueue::Entry& entry : flow_.held().take_if([](const auto&) { return true; })) {
         refuse_job(entry.ready(now), Refusal::overloaded,
                    "this router stopped while the destination was held", now);
     }

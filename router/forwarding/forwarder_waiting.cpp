@@ -69,7 +69,7 @@ void Forwarder::on_table_changed(base::Instant now) {
     calls_.pools().on_table_changed();
     std::deque<WaitingQueue::Entry> without_route = waiting_.take_all();
     // Held envelopes are older than those, and their wait for a route begins only now.
-    for (WaitingQueue::Entry& entry : flow_.take_unreachable()) {
+    for (WaitingQueue::Entry& entry : flow_.held().take_unreachable()) {
         Transit& transit = entry.ready(now);
         const std::uint64_t done = counters_.done();
         const base::Instant arrived = std::exchange(transit.arrived, now);
@@ -139,7 +139,7 @@ void Forwarder::report_carried(base::Instant now) {
     for (const LinkId tunnel : neighbours_.tunnels()) {
         report_link(*neighbours_.find(tunnel));
     }
-    flow_.for_each_held([&](const std::string&, const std::string&, const HeldDestination& held) {
+    flow_.held().for_each([&](const std::string&, const std::string&, const HeldDestination& held) {
         for (const WaitingQueue::Entry& entry : held.waiting.entries()) {
             report(*entry.body);
         }
@@ -296,7 +296,7 @@ void Forwarder::hand_over(const WaitingQueue::Filter& filter, base::Instant now,
                !calls_.jobs().owned().jobs().contains(entry.transit.job) && filter(entry);
     };
     std::deque<WaitingQueue::Entry> all = calls_.pools().take_if(is_wanted);
-    std::ranges::move(flow_.take_if(is_wanted), std::back_inserter(all));
+    std::ranges::move(flow_.held().take_if(is_wanted), std::back_inserter(all));
     std::ranges::move(waiting_.take_if(is_wanted), std::back_inserter(all));
     for (WaitingQueue::Entry& entry : all) {
         const Transit& transit = entry.ready(now);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "envelope/address.h"
 #include "envelope/hello.h"
 
 namespace jetway::router {
@@ -12,8 +13,30 @@ namespace {
 constexpr std::size_t frames_in_flight_max = 4;
 }  // namespace
 
-void HeldSenders::hold(const Connection& from, const std::string& address, HoldReason reason,
-                       std::size_t bytes, Tolerance tolerance, base::Instant now) {
+bool can_be_held(Transit& transit) {
+    return !transit.dry() && transit.parse() == nullptr && transit.view.error.empty() &&
+           envelope::split_address(transit.view.destination).service != "router";
+}
+
+void HeldSenders::hold(Transit& transit, HoldReason reason, base::Instant now,
+                       Tolerance tolerance) {
+    const Connection* from = connections_.find(transit.from);
+    if (from == nullptr || transit.is_kept || !can_be_held(transit)) {
+        return;
+    }
+    std::string address(transit.view.destination);  // a service gets the address that it wrote
+    if (from->neighbour != 0) {                     // a router always gets `service@machine`
+        address = envelope::make_address(envelope::split_address(address).service,
+                                         transit.pin.empty()
+                                             ? std::string_view(destinations_.table().self().name)
+                                             : transit.pin);
+    }
+    hold_address(*from, address, reason, transit.body.size(), tolerance, now);
+}
+
+void HeldSenders::hold_address(const Connection& from, const std::string& address,
+                               HoldReason reason, std::size_t bytes, Tolerance tolerance,
+                               base::Instant now) {
     const Sender sender{from.neighbour != 0 ? 0 : from.terminal.id(), from.neighbour};
     const ClientBacklog& backlog = from.forwarding.backlog;
     Held& held = senders_[sender];
@@ -121,6 +144,7 @@ void HeldSenders::repeat_to(Sender sender, base::Instant now) {
 }
 
 void HeldSenders::end(HoldReason reason, base::Instant now) {
+    has_reason_ended_ = true;
     resume_if([reason](const std::string& /*address*/,
                        Reasons& reasons) { return reasons.erase(reason) > 0 && reasons.empty(); },
               now);

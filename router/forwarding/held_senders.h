@@ -3,7 +3,7 @@
 //
 // Promises: a sender gets one RESUME when all reasons for its HOLD are gone. Until then, it is
 // allowed no more bytes than the slowest of these reasons has made room for.
-// Left to FlowControl: deciding when a reason begins, makes progress, and ends.
+// Left to FlowControl and HeldDestinations: deciding when a reason begins, makes progress, and ends.
 #pragma once
 
 #include <compare>
@@ -15,7 +15,9 @@
 
 #include "router/connections/connection.h"
 #include "router/connections/counters.h"
+#include "router/forwarding/transit.h"
 #include "router/links/neighbour.h"
+#include "router/table/route_table.h"
 
 namespace jetway::router {
 
@@ -29,6 +31,9 @@ struct Sender {
 
 // The number of a reason to hold: one congested queue, or one held destination.
 using HoldReason = std::uint64_t;
+
+// Error envelopes, envelopes to a router itself, and those of `ping` and `trace` are never held.
+bool can_be_held(Transit& transit);
 
 class HeldSenders {
 public:
@@ -46,19 +51,25 @@ public:
 
     // All of these must outlive this object.
     HeldSenders(const terminal::Options& options, ConnectionTable& connections,
-                const NeighbourTable& neighbours, Counters& counters)
+                const NeighbourTable& neighbours, const Destinations& destinations,
+                Counters& counters)
         : options_(options),
           connections_(connections),
           neighbours_(neighbours),
+          destinations_(destinations),
           counters_(counters) {}
 
-    // Call it for each envelope that meets the reason. `bytes` is its size.
-    void hold(const Connection& from, const std::string& address, HoldReason reason,
-              std::size_t bytes, Tolerance tolerance, base::Instant now);
+    HoldReason new_reason() { return ++last_reason_; }
+    // Call it for each envelope that meets the reason.
+    void hold(Transit& transit, HoldReason reason, base::Instant now,
+              Tolerance tolerance = Tolerance::none);
     void allow(HoldReason reason, std::size_t bytes, base::Instant now);
     // A router ends a hold after limits.hold_timeout, unless it gets the HOLD again.
     void repeat(HoldReason reason, base::Instant now);
     void repeat_to(Sender sender, base::Instant now);
+    // True if end() was called since the last call of this function.
+    bool take_has_reason_ended() { return std::exchange(has_reason_ended_, false); }
+    // Senders that were held only for this reason get a RESUME.
     void end(HoldReason reason, base::Instant now);
     // The same for the senders that seem to ignore allowances, and so wait for RESUME.
     void end_for_older(HoldReason reason, base::Instant now);
@@ -90,6 +101,8 @@ private:
         bool takes_allowances = false;
     };
 
+    void hold_address(const Connection& from, const std::string& address, HoldReason reason,
+                      std::size_t bytes, Tolerance tolerance, base::Instant now);
     void set_paused(Sender sender, Held& held, bool is_paused);
     void pass_allowance(Sender sender, Held& held, const std::string& address, Hold& hold,
                         base::Instant now);
@@ -97,7 +110,10 @@ private:
     const terminal::Options& options_;
     ConnectionTable& connections_;
     const NeighbourTable& neighbours_;
+    const Destinations& destinations_;
     Counters& counters_;
+    HoldReason last_reason_ = 0;
+    bool has_reason_ended_ = false;
     std::map<Sender, Held> senders_;
     std::vector<Pause> pauses_;
 };

@@ -10,7 +10,7 @@ bool JobOutbox::has_room(const Transit& transit, std::string_view machine,
     const std::size_t others = next.kept_bytes() - next.fair_queue.largest() +
                                std::min(next.fair_queue.largest(), transit.body.size());
     return others <= std::min(options_.queue, options_.unacknowledged / 2) * 3 / 4 &&
-           flow_.held(machine, envelope::split_address(transit.view.destination).service) ==
+           flow_.held().find(machine, envelope::split_address(transit.view.destination).service) ==
                nullptr;
 }
 

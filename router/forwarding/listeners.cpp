@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "envelope/address.h"
+
 namespace jetway::router {
 
 std::vector<std::string_view> listening_machines(const Destination& to, const RouteTable& table,
@@ -31,6 +33,23 @@ std::vector<std::string_view> listening_machines(const Destination& to, const Ro
         std::ranges::set_difference(others, known, std::back_inserter(machines));
     }
     return machines;
+}
+
+bool listens(const Offer& offer) {
+    return offer.takes == Takes::envelopes && offer.health != envelope::Health::detached;
+}
+
+bool delays_other_listeners(Transit& transit, const RouteTable& table, LinkId link) {
+    if (transit.parse() != nullptr || !transit.view.destination.ends_with('*')) {
+        return false;
+    }
+    const ServiceEntry* service =
+        table.service(envelope::split_address(transit.view.destination).service);
+    return service != nullptr && std::ranges::any_of(service->offers, [&](const Offer& offer) {
+               const MachineEntry& machine = table.machine_at(offer.machine);
+               return listens(offer) && machine.name != transit.pin &&
+                      (machine.self || (machine.is_sound() && machine.next != link));
+           });
 }
 
 }  // namespace jetway::router

@@ -1,9 +1,11 @@
 // Says which machines get a copy of an event: an envelope to `service@*` or `service@**`.
 #pragma once
 
+#include <chrono>
 #include <string_view>
 #include <vector>
 
+#include "router/forwarding/transit.h"
 #include "router/table/availability.h"
 
 namespace jetway::router {
@@ -14,5 +16,12 @@ namespace jetway::router {
 std::vector<std::string_view> listening_machines(const Destination& to, const RouteTable& table,
                                                  const Availability& availability,
                                                  base::Instant now);
+
+// The other listeners wait for so long for one that makes no progress.
+constexpr base::Duration listener_stall_timeout = std::chrono::seconds(3);
+
+bool listens(const Offer& offer);
+// True if the envelope is an event that also has a listener whose way doesn't lead over the link.
+bool delays_other_listeners(Transit& transit, const RouteTable& table, LinkId link);
 
 }  // namespace jetway::router

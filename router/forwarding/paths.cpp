@@ -38,7 +38,8 @@ Neighbour* Paths::direct_link_for(Transit& transit, const FlowControl& flow, bas
         }
         const std::size_t sender = std::hash<std::string_view>{}(transit.view.source);
         const std::string_view service = envelope::split_address(transit.view.destination).service;
-        if (transit.body.size() >= noted_body_min || flow.held(transit.pin, service) != nullptr) {
+        if (transit.body.size() >= noted_body_min ||
+            flow.held().find(transit.pin, service) != nullptr) {
             link->heavy_senders.insert(sender);
         }
         return link->heavy_senders.contains(sender) ? link : nullptr;
@@ -78,7 +79,7 @@ void Paths::check_marker(Transit& transit, const Neighbour& next, const FlowCont
         return frame.pin == transit.pin && envelope::read_envelope(frame.body, view) == nullptr &&
                envelope::split_address(view.source).machine == sender;
     };
-    if ((transit.trust != Trust::local && flow.keeps_for(transit.pin)) ||
+    if ((transit.trust != Trust::local && flow.held().keeps_for(transit.pin)) ||
         next.fair_queue.has_flow(is_earlier)) {
         transit.flags |= envelope::flag::possible_duplicate;
     }

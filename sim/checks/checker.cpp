@@ -148,7 +148,7 @@ void Checker::check_bounds(const World& world, HostId id) {
     if (router.gossip().known_machines() > options.gossip.max_machines) {
         violate(world, world.host(id).name + ": more machines than limits.machines");
     }
-    if (router.forwarder().flow().waiting_bytes() > options.terminal.held + (1U << 20U)) {
+    if (router.forwarder().flow().held().waiting_bytes() > options.terminal.held + (1U << 20U)) {
         violate(world, world.host(id).name + ": more than limits.held waits");
     }
     if (router.topics().memory() > options.topic_memory) {
@@ -487,7 +487,7 @@ std::string Checker::unsettled(const World& world) {
             }));
         const router::FlowControl& holds = world.host(id).router->forwarder().flow();
         if (!holds.empty() || holds.sent_holds() > 0) {
-            return name + " still holds " + std::to_string(holds.destinations()) +
+            return name + " still holds " + std::to_string(holds.held().size()) +
                    " destinations, and has told " + std::to_string(holds.sent_holds()) + " to hold";
         }
         bool unhealthy = false;

@@ -103,10 +103,10 @@ public:
         REQUIRE(transmitter.send(taker, {.pin = {}}, sent.transit, now));
         flow.on_queued(taker, sent.transit, now);
     }
-    FlowControl::Keeping keep(const Connection& from, std::string_view to,
-                              std::string_view pin = "b") {
+    HeldDestinations::Keeping keep(const Connection& from, std::string_view to,
+                                   std::string_view pin = "b") {
         Envelope sent = envelope(from, to, 100, pin);
-        return flow.keep(sent.transit, now);
+        return flow.held().keep(sent.transit, now);
     }
     void turn(base::Duration later = {}) {
         now += later;
@@ -210,17 +210,17 @@ TEST_SUITE("router.flow_control") {
     TEST_CASE("envelopes for a held destination wait, and go on after RESUME") {
         Machine a;
         Connection& sender = a.connect();
-        CHECK(a.keep(sender, "far") == FlowControl::Keeping::not_held);
-        a.flow.on_hold(a.b, "far@b", a.now);
-        CHECK(a.keep(sender, "far") == FlowControl::Keeping::waits);
-        CHECK(a.keep(sender, "far@b") == FlowControl::Keeping::waits);
-        CHECK(a.keep(sender, "other@b") == FlowControl::Keeping::not_held);
-        CHECK(a.keep(sender, "router@b") == FlowControl::Keeping::not_held);
+        CHECK(a.keep(sender, "far") == HeldDestinations::Keeping::not_held);
+        a.flow.held().on_hold(a.b, "far@b", a.now);
+        CHECK(a.keep(sender, "far") == HeldDestinations::Keeping::waits);
+        CHECK(a.keep(sender, "far@b") == HeldDestinations::Keeping::waits);
+        CHECK(a.keep(sender, "other@b") == HeldDestinations::Keeping::not_held);
+        CHECK(a.keep(sender, "router@b") == HeldDestinations::Keeping::not_held);
         CHECK(a.told(sender, Kind::hold) == Addresses{"far", "far@b"});
-        CHECK(a.flow.waiting() == 2);
+        CHECK(a.flow.held().waiting() == 2);
         a.turn();
         CHECK(a.sent_on.empty());
-        a.flow.on_resume(a.b, "far@b", a.now);
+        a.flow.held().on_resume(a.b, "far@b", a.now);
         a.turn();
         CHECK(a.sent_on == Addresses{"b", "b"});
         CHECK(a.refused.empty());
@@ -231,7 +231,7 @@ TEST_SUITE("router.flow_control") {
     TEST_CASE("a hold that lasts for too long ends, and what waited is refused") {
         Machine a;
         Connection& sender = a.connect();
-        a.flow.on_hold(a.b, "far@b", a.now);
+        a.flow.held().on_hold(a.b, "far@b", a.now);
         a.keep(sender, "far");
         CHECK(a.flow.next_deadline() == a.now + a.options.hold_timeout);
         a.turn(a.options.hold_timeout);
@@ -244,34 +244,35 @@ TEST_SUITE("router.flow_control") {
         Machine a;
         a.options.held = 250;
         Connection& sender = a.connect();
-        a.flow.on_hold(a.b, "far@b", a.now);
-        CHECK(a.keep(sender, "far") == FlowControl::Keeping::waits);
-        CHECK(a.keep(sender, "far") == FlowControl::Keeping::no_room);
+        a.flow.held().on_hold(a.b, "far@b", a.now);
+        CHECK(a.keep(sender, "far") == HeldDestinations::Keeping::waits);
+        CHECK(a.keep(sender, "far") == HeldDestinations::Keeping::no_room);
     }
 
     TEST_CASE("a held destination has room for what a link has in flight, and no more") {
         Machine a;
         a.options.unacknowledged = 2 * a.options.queue;
-        a.flow.on_hold(a.b, "far@b", a.now);
-        while (a.keep(*a.connections.find(a.b.terminal), "far") == FlowControl::Keeping::waits) {
+        a.flow.held().on_hold(a.b, "far@b", a.now);
+        while (a.keep(*a.connections.find(a.b.terminal), "far") ==
+               HeldDestinations::Keeping::waits) {
         }
-        CHECK(a.flow.waiting_bytes() > a.options.high_mark() + a.options.unacknowledged);
-        CHECK(a.flow.waiting_bytes() < 4 * a.options.queue);
+        CHECK(a.flow.held().waiting_bytes() > a.options.high_mark() + a.options.unacknowledged);
+        CHECK(a.flow.held().waiting_bytes() < 4 * a.options.queue);
     }
 
     TEST_CASE("one machine gets half of the held destinations") {
         Machine a;
-        for (std::size_t i = 0; i < FlowControl::most_destinations; ++i) {
-            a.flow.on_hold(a.b, std::to_string(i) + "@b", a.now);
+        for (std::size_t i = 0; i < HeldDestinations::most_destinations; ++i) {
+            a.flow.held().on_hold(a.b, std::to_string(i) + "@b", a.now);
         }
-        CHECK(a.flow.destinations() == FlowControl::most_destinations / 2);
-        CHECK(a.flow.destinations() >= 4'096);  // as in 0.4.0
+        CHECK(a.flow.held().size() == HeldDestinations::most_destinations / 2);
+        CHECK(a.flow.held().size() >= 4'096);  // as in 0.4.0
     }
 
     TEST_CASE("a HOLD from a neighbour that isn't on the way to the machine is ignored") {
         Machine a;
         for (const char* address : {"far@a", "far@nowhere", "far", "@", "far@*"}) {
-            a.flow.on_hold(a.b, address, a.now);
+            a.flow.held().on_hold(a.b, address, a.now);
         }
         CHECK(a.flow.empty());
     }
@@ -279,7 +280,7 @@ TEST_SUITE("router.flow_control") {
     TEST_CASE("a hold ends when its machine is no longer reached by the link that asked") {
         Machine a;
         Connection& sender = a.connect();
-        a.flow.on_hold(a.b, "far@b", a.now);
+        a.flow.held().on_hold(a.b, "far@b", a.now);
         a.keep(sender, "far");
         a.announce(envelope::infinity);
         a.turn();
@@ -292,14 +293,14 @@ TEST_SUITE("router.flow_control") {
         Connection& slow = a.connect();
         Connection& carrier = *a.connections.find(a.b.terminal);
         a.deliver(carrier, "slow", slow, 2'500);
-        a.flow.on_hold(a.b, "far@b", a.now);
+        a.flow.held().on_hold(a.b, "far@b", a.now);
         a.told(carrier, Kind::hold);
         a.flow.on_link_resumed(a.b, a.now);
         CHECK(a.told(carrier, Kind::hold) == Addresses{"slow@a"});
         a.turn();
-        CHECK(a.flow.held("b", "far") != nullptr);
+        CHECK(a.flow.held().find("b", "far") != nullptr);
         a.turn(a.options.hello);  // b hasn't repeated its HOLD
-        CHECK(a.flow.held("b", "far") == nullptr);
+        CHECK(a.flow.held().find("b", "far") == nullptr);
     }
 }
 

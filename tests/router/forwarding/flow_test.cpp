@@ -57,8 +57,8 @@ TEST_SUITE("router.flow") {
         CHECK(sent > queue / 4 / 1'100);
         CHECK(sent < queue / 2 / 1'000);
         CHECK(mesh["c"].forwarder().flow().sent_holds() == 1);
-        CHECK(mesh["b"].forwarder().flow().held("c", "slow") != nullptr);
-        CHECK(mesh["a"].forwarder().flow().held("c", "slow") != nullptr);
+        CHECK(mesh["b"].forwarder().flow().held().find("c", "slow") != nullptr);
+        CHECK(mesh["a"].forwarder().flow().held().find("c", "slow") != nullptr);
 
         // Other services on the same machine and over the same links aren't affected.
         for (int i = 0; i < 200; ++i) {
@@ -280,8 +280,8 @@ TEST_SUITE("router.flow") {
         mesh.interrupt("b", "c");
         mesh.wait(milliseconds(600));
         CHECK(mesh["b"].neighbours().to("c")->resumed == 1);
-        REQUIRE(mesh["b"].forwarder().flow().held("c", "slow") != nullptr);
-        CHECK_FALSE(mesh["b"].forwarder().flow().held("c", "slow")->ending);
+        REQUIRE(mesh["b"].forwarder().flow().held().find("c", "slow") != nullptr);
+        CHECK_FALSE(mesh["b"].forwarder().flow().held().find("c", "slow")->ending);
         CHECK(addresses(asker, Kind::resume).empty());
     }
 
