@@ -12,6 +12,7 @@
 #include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/handover_file.h"
 #include "runtime/daemon/rights.h"
+#include "runtime/daemon/setup_warnings.h"
 #include "runtime/io/files/file.h"
 #include "runtime/io/tls/issuer.h"
 
@@ -85,58 +86,6 @@ void fit_into_files(config::MachineConfig& machine) {
     machine.streams.most = std::min(machine.streams.most, room);  // ByteStreams keeps some free
     machine.router.are_terminals_bound_by_files = machine.router.terminals == room / 2;
     machine.router.streams.is_bound_by_files = machine.streams.most == room;
-}
-
-// A router doesn't list the instances that a rule or its token excludes, so nothing else shows them.
-std::vector<std::string> excluded_instances(const router::Router& router) {
-    const router::Options& options = router.options();
-    std::set<std::string> names;
-    for (const auto& [name, instances] : router.services().registrations().services()) {
-        names.insert(name);
-    }
-    for (const auto& [name, instances] : router.services().attachments().instances()) {
-        names.insert(name);
-    }
-    std::vector<std::string> warnings;
-    for (const std::string& name : names) {
-        const envelope::Limits* limits = options.access.limits_of(options.machine);
-        if (limits != nullptr && !limits->may_offer(name)) {
-            warnings.push_back(options.machine + " has an instance of " + name +
-                               " that gets no calls, because its token lacks `--offer " + name +
-                               "`: let it join with a token that has it, or remove the instance");
-        } else if (!options.access.may_offer(name, options.machine)) {
-            warnings.push_back(options.machine + " has an instance of " + name +
-                               " that gets no calls, because the access rule doesn't list " +
-                               options.machine + " under `offer`: list it, or remove the instance");
-        }
-    }
-    return warnings;
-}
-
-// A seed with this machine's host, if no such seed has an open port. A NAT or a proxy may forward
-// another port, also at this machine, so it counts only if a reload has closed the port.
-std::optional<base::Address> seed_at_closed_port(
-    const config::MachineConfig& machine, const io::Certificate& own,
-    const std::vector<base::Address>& first_listeners) {
-    std::optional<base::Address> closed;
-    for (const base::Address& seed : machine.seeds) {
-        const auto has_host = [&seed](const auto& hosts) {
-            return std::ranges::count(hosts, seed.host) > 0;
-        };
-        const auto has_port = [&seed](const std::vector<base::Address>& addresses) {
-            return std::ranges::count(addresses, seed.port, &base::Address::port) > 0;
-        };
-        if (!has_host(own.hosts) && !has_host(own.addresses)) {
-            continue;
-        }
-        if (has_port(machine.listen) || has_port(machine.advertise)) {
-            return std::nullopt;
-        }
-        if (has_port(first_listeners)) {
-            closed = seed;
-        }
-    }
-    return closed;
 }
 
 }  // namespace

@@ -9,6 +9,7 @@
 #include "config/state_files.h"
 #include "envelope/digest.h"
 #include "protocols/enrollment/shares.h"
+#include "runtime/daemon/certificates/folder_recovery.h"
 #include "runtime/daemon/certificates/member_index.h"
 #include "runtime/io/files/file.h"
 #include "runtime/io/loop/loop.h"
@@ -23,57 +24,11 @@ namespace {
 
 constexpr std::size_t copy_groups = 64;
 constexpr std::size_t copy_batch_bytes = std::size_t{256} << 10U;
-constexpr std::size_t copied_file_bytes_max = std::size_t{4} << 20U;
-constexpr std::size_t recovery_bytes_max = std::size_t{48} << 20U;
 constexpr base::Duration copy_lock_timeout = std::chrono::seconds(10);
-constexpr std::string_view invitations_prefix = "invitations/";
 constexpr std::string_view renewals_prefix = "renewed/";
-
-bool is_copied(const std::filesystem::path& file) {
-    const std::string name = file.filename();
-    const std::string folder = file.parent_path();
-    if (folder.empty()) {
-        return name == "ca.key" || name == "outlasting.crt" || name == "mesh-versions.list" ||
-               name.ends_with(".pem");
-    }
-    return (folder == "invitations" && envelope::is_sha256_hex(name)) ||
-           (folder == "mesh-versions" && name.ends_with(".yml")) ||
-           (folder == "addresses" && envelope::valid_name(name));
-}
-
-std::vector<std::string> copied_files(const CaFolder& folder) {
-    std::vector<std::string> names;
-    for (const char* inner : {"", "invitations/", "addresses/", "mesh-versions/"}) {
-        for (const std::filesystem::path& file : files_in(folder.path(inner))) {
-            if (std::string name = inner + file.filename().string(); is_copied(name)) {
-                names.push_back(std::move(name));
-            }
-        }
-    }
-    return names;
-}
 
 std::uint64_t hash_of_text(const std::string& text) {
     return envelope::first_of_sha256(base::as_bytes(text));
-}
-
-base::Result<std::string> read_copied(const CaFolder& folder, const std::string& name) {
-    return io::read_regular_file(folder.path(name), copied_file_bytes_max);
-}
-
-bool has_text(const CaFolder& folder, const std::string& name, const std::string& text) {
-    const base::Result<std::string> present = read_copied(folder, name);
-    return present && *present == text;
-}
-
-base::Result<void> write_if_changed(const CaFolder& folder, const std::string& name,
-                                    const std::string& text) {
-    if (has_text(folder, name, text)) {
-        return {};
-    }
-    const bool is_secret = name == "ca.key" || name.starts_with(invitations_prefix);
-    const base::Result<void> made = io::make_folders(io::folder_of(folder.path(name)));
-    return made ? io::write_file(folder.path(name), text, is_secret ? 0600 : 0644) : made;
 }
 
 std::optional<enrollment::Invitation> invitation_in(const FileTexts& files,
@@ -139,79 +94,7 @@ base::Result<void> change_invitations(const CaFolder& folder, const Change& chan
     return done;
 }
 
-base::Result<void> store_generation(const CaFolder& folder, std::uint64_t generation) {
-    return write_if_changed(folder, "generation", std::to_string(generation));
-}
-
-base::Result<void> recover_invitation(const CaFolder& folder, const std::string& name,
-                                      const std::string& text) {
-    const auto theirs = enrollment::parse_invitation(text);
-    const auto own = folder.invitation_of(name.substr(invitations_prefix.size()));
-    if (!theirs || (!own && own.error().code != "forbidden")) {
-        return {};
-    }
-    const enrollment::Invitation next =
-        enrollment::recovered_at_issuer(own ? std::optional(*own) : std::nullopt, *theirs);
-    const std::string draft = name + ".recovered";
-    const base::Result<void> written =
-        write_if_changed(folder, draft, enrollment::invitation_text(next));
-    std::error_code failed;
-    if (written && next.is_restored) {  // CaFolder tells that from the file's time
-        const auto time = std::filesystem::last_write_time(folder.path("ca.key"), failed);
-        if (!failed) {
-            std::filesystem::last_write_time(folder.path(draft), time, failed);
-        }
-    }
-    if (failed) {
-        return base::Error{"EIO", "can't date " + folder.path(draft) + ": " + failed.message()};
-    }
-    return written ? io::rename_file(folder.path(draft), folder.path(name)) : written;
-}
-
-// The issuer may have worked since its restore, so the standby's file isn't always the newer one.
-base::Result<void> recover_file(const CaFolder& folder, const std::string& name,
-                                const std::string& text) {
-    if (!is_copied(name) || name == "ca.key" || name == "ca.pem" || has_text(folder, name, text)) {
-        return {};
-    }
-    if (name.starts_with(invitations_prefix)) {
-        return recover_invitation(folder, name, text);
-    }
-    if (io::is_missing(folder.path(name)) || name == "mesh-versions.list") {
-        return write_if_changed(folder, name, text);
-    }
-    const auto theirs = io::parse_certificate(text);
-    const auto own = theirs ? io::read_certificate(folder.path(name)) : theirs.error();
-    if (!own) {
-        return {};
-    }
-    if (!name.ends_with(".pem")) {
-        return theirs->not_after > own->not_after ? write_if_changed(folder, name, text)
-                                                  : base::Result<void>();
-    }
-    const std::string machine = std::filesystem::path(name).stem();
-    const bool is_newer = std::pair(theirs->not_before, theirs->not_after) >
-                          std::pair(own->not_before, own->not_after);
-    const bool fits_key = theirs->key == own->key || io::is_missing(folder.path(machine + ".key"));
-    return is_newer && fits_key ? folder.store_certificate(machine, text) : base::Result<void>();
-}
-
-// The generation comes last, so that a crash repeats the recovery.
-base::Result<void> recover_folder(const CaFolder& folder, const CopyMessage& report) {
-    base::Result<void> done;
-    for (const auto& [name, text] : report.files) {
-        done = done ? recover_file(folder, name, text) : done;
-    }
-    return done ? store_generation(folder, report.generation) : done;
-}
-
 }  // namespace
-
-std::uint64_t generation_of(const CaFolder& folder) {
-    const std::vector<std::string> words = folder.words_of("generation");
-    const base::Result<std::uint64_t> count = base::parse_count(words.empty() ? "" : words.front());
-    return count ? *count : 0;
-}
 
 std::string pack_copy_message(const CopyMessage& message) {
     std::string bytes;
@@ -256,19 +139,7 @@ base::Result<FileTexts> files_to_report(const CaFolder& copy, bool is_recovery) 
             files[name] = *text;
         }
     }
-    std::size_t bytes = 0;
-    for (const std::string& name : is_recovery ? copied_files(copy) : std::vector<std::string>()) {
-        const base::Result<std::string> text = read_copied(copy, name);
-        if (!text) {
-            return text.error();
-        }
-        bytes += text->size();
-        if (name != "ca.key" &&
-            (bytes <= recovery_bytes_max || !name.starts_with("mesh-versions/"))) {
-            files.try_emplace(name, *text);
-        }
-    }
-    return files;
+    return is_recovery ? with_whole_copy(copy, std::move(files)) : files;
 }
 
 base::Result<void> store_update(const CaFolder& copy, const CopyMessage& report,
@@ -342,7 +213,7 @@ base::Result<void> take_report(const CaFolder& folder, const std::string& standb
         if (!report.is_recovery) {
             return {};
         }
-        done = recover_folder(folder, report);
+        done = recover_folder(folder, report.files, report.generation);
     }
     done = done ? take_renewals(folder, report.files) : done;
     std::string addresses;

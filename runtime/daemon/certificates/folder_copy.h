@@ -7,20 +7,15 @@
 //   id                    see Invitation::Share
 //   copied-at             the issuer's time of the last complete update
 //   renewed/MACHINE.pem   the standby's renewals, until the issuer has heard of them
-//
-// Both folders have the file `generation`, which grows with each update. An issuer with a lower one
-// than its standby is from a backup. It asks for the whole copy, and merges it before it sends anything.
 #pragma once
 
-#include <map>
 #include <string>
 #include <vector>
 
 #include "runtime/daemon/certificates/ca_folder.h"
+#include "runtime/daemon/certificates/copied_files.h"
 
 namespace jetway::daemon {
-
-using FileTexts = std::map<std::string, std::string>;  // by their paths in the folder
 
 // Both directions have this form.
 struct CopyMessage {
@@ -42,7 +37,6 @@ struct CopyMessage {
 
 std::string pack_copy_message(const CopyMessage& message);
 base::Result<CopyMessage> read_copy_message(const std::string& bytes);
-std::uint64_t generation_of(const CaFolder& folder);
 
 // At the standby.
 base::Result<FileTexts> files_to_report(const CaFolder& copy, bool is_recovery = false);

@@ -1,6 +1,7 @@
 #include "runtime/daemon/certificates/standby_link.h"
 
 #include "protocols/enrollment/validity.h"
+#include "runtime/daemon/certificates/folder_recovery.h"
 #include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
