@@ -43,7 +43,11 @@ Forwarder::Forwarder(const Options& options, ConnectionTable& connections,
       addresses_(options, table),
       access_(options, connections),
       refuser_(options, connections, access_, calls, availability.machines(), duplicates_, copies_,
-               counters_, *this) {}
+               counters_, *this, [this](std::string_view address, base::Instant now) {
+                   const Decision::Outcome outcome = decide(address, now).outcome;
+                   return outcome != Decision::Outcome::refused &&
+                          outcome != Decision::Outcome::waits;
+               }) {}
 
 // Nearly every envelope passes the functions with `always_inline`. Calls to them would make it 5 %
 // slower.

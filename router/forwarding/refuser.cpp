@@ -21,6 +21,12 @@ bool says_not_arrived(std::string_view code) {
                               code, refusal_code) != 0;
 }
 
+bool takes_errors(std::string_view text) {
+    const envelope::Address address = envelope::split_address(text);
+    return !text.empty() && !address.everywhere() && address.service != "router" &&
+           address.service != "echo";
+}
+
 }  // namespace
 
 // True if the sender of the envelope may cause one more error envelope or trace report.
@@ -48,11 +54,9 @@ std::string_view Refuser::error_address(const Transit& transit, Refusal refusal,
     } else if (to_sender && from != nullptr) {
         to = from->address;
     }
-    const envelope::Address address = envelope::split_address(to);
     // A pool's whole backlog can fail at once, and each job needs its outcome.
     const bool was_in_pool = transit.job_role == JobRole::owned && transit.arrived != now;
-    if (!view.error.empty() || to.empty() || address.everywhere() || address.service == "router" ||
-        address.service == "echo" || !access_.may_answer(transit, to) ||
+    if (!view.error.empty() || !takes_errors(to) || !access_.may_answer(transit, to) ||
         !(was_in_pool || may_answer(transit, now))) {
         return {};
     }
@@ -156,6 +160,9 @@ void Refuser::refuse(Transit transit, Refusal refusal, std::string_view message,
     if (is_job && (calls_.jobs().take_error(transit, to, error, now) || to.empty())) {
         return;
     }
+    if (!is_job && to == view.reply_to && to != view.source && !is_reachable_(to, now)) {
+        tell_sender(transit, error, now);
+    }
     outlet_.originate({.source = {},
                        .destination = to,
                        .reply_to = {},
@@ -165,6 +172,23 @@ void Refuser::refuse(Transit transit, Refusal refusal, std::string_view message,
                        .error = &error,
                        .data = {}},
                       0, now, false);
+}
+
+// Without `inReplyTo`, the libraries give the error to `on_error`.
+void Refuser::tell_sender(const Transit& hairpin, const envelope::ErrorFields& error,
+                          base::Instant now) {
+    const std::string_view sender = hairpin.view.source;
+    if (!takes_errors(sender) || !access_.may_answer(hairpin, sender) ||
+        !may_answer(hairpin, now)) {
+        return;
+    }
+    if (hairpin.trust == Trust::tunnel) {
+        access_.own_callers().add(sender);
+    }
+    envelope::EnvelopeFields fields;
+    fields.destination = sender;
+    fields.error = &error;
+    outlet_.originate(fields, 0, now, false);
 }
 
 void Refuser::refuse_to(Connection& connection, Refusal refusal, std::string_view message,

@@ -4,11 +4,13 @@
 // Promises: no error answers another error, goes where the access rules forbid, or exceeds
 // limits.errors. An error has `notRun` only if the envelope has never left this router, or is a job
 // that no worker has begun. Further on, any earlier router may send a copy elsewhere, even afterwards.
+// If a hairpin's receiver can't be reached either, its sender gets the error, too.
 // Left to Forwarder: deciding what is refused, and finding the way of the error envelope.
 #pragma once
 
 #include <functional>
 #include <string_view>
+#include <utility>
 
 #include "router/calls/calls.h"
 #include "router/forwarding/access_check.h"
@@ -20,10 +22,12 @@ namespace jetway::router {
 
 class Refuser {
 public:
+    using IsReachable = std::function<bool(std::string_view address, base::Instant now)>;
+
     // All of these must outlive this object.
     Refuser(const Options& options, ConnectionTable& connections, AccessCheck& access, Calls& calls,
             const Reachability& machines, DuplicateWatch& duplicates, CopiedRequests& copies,
-            Counters& counters, Calls::Outlet& outlet)
+            Counters& counters, Calls::Outlet& outlet, IsReachable is_reachable)
         : options_(options),
           connections_(connections),
           access_(access),
@@ -32,7 +36,8 @@ public:
           duplicates_(duplicates),
           copies_(copies),
           counters_(counters),
-          outlet_(outlet) {}
+          outlet_(outlet),
+          is_reachable_(std::move(is_reachable)) {}
 
     // Makes an error say that a copy may have run. Returns false if it never denied that.
     static bool admit_copy(envelope::ErrorFields& error);
@@ -59,6 +64,7 @@ public:
 private:
     std::string_view error_address(const Transit& transit, Refusal refusal, base::Instant now);
     void say_whether_run(const Transit& transit, envelope::ErrorFields& error, base::Instant now);
+    void tell_sender(const Transit& hairpin, const envelope::ErrorFields& error, base::Instant now);
     bool may_answer(const Transit& transit, base::Instant now);
 
     const Options& options_;
@@ -70,6 +76,7 @@ private:
     CopiedRequests& copies_;
     Counters& counters_;
     Calls::Outlet& outlet_;
+    IsReachable is_reachable_;
     RefusalRecord record_;
     std::function<base::Instant()> clock_;
 };

@@ -41,6 +41,21 @@ TEST_SUITE("router.refusals") {
         CHECK(asker.envelopes().empty());
     }
 
+    TEST_CASE("the sender of a refused hairpin gets the error if replyTo can't be reached") {
+        Mesh mesh;
+        mesh.add("a");
+        Peer& asker = mesh.service("a");
+        for (const std::string_view receiver : {"desk", "desk@a", "desk@far"}) {
+            CAPTURE(receiver);
+            asker.send(fields("nobody", {}, receiver));
+            const std::vector<Got> got = asker.envelopes();
+            REQUIRE(got.size() == 1);
+            CHECK(got[0].error().code == "no-route");
+            CHECK(got[0].error().destination == "nobody");
+            CHECK(got[0].view().in_reply_to.empty());
+        }
+    }
+
     TEST_CASE("an undeliverable error envelope is counted and answered by nothing") {
         Mesh mesh;
         mesh.add("a");
