@@ -225,10 +225,13 @@ def javascript_page() -> Iterator[str]:
 
 def cpp_page() -> Iterator[str]:
     yield from client_introduction("C++", "cpp")
-    yield "Include `jetway/client.h`. All names are in the namespace `jetway`."
-    headers = ROOT.glob("clients/cpp/include/jetway/*.h")
+    yield ("Include `jetway/client.h`. All names are in the namespace `jetway`. To name `Subscription`, `Subscribing` or\n"
+           "`TopicMessage`, also include `jetway/subscription.h`.")
+    folder = ROOT / "clients/cpp/include/jetway"
+    headers = [*folder.glob("*.h"), folder / "detail/subscription.h", folder / "detail/topic_message.h"]
     for header in sorted(headers, key=lambda path: (path.stem != "client", path.stem)):
         public = re.sub(r"^namespace detail \{.*?// namespace detail", "", read(header), flags=re.M | re.S)
+        public = re.sub(r"detail::(?=Subscri|TopicMessage)", "", public)
         for declared in declared_types(public, "//"):
             yield from section(declared, "cpp")
 

@@ -3,6 +3,7 @@
 #include "tests/bench/library_load.h"
 
 #include <jetway/client.h>
+#include <jetway/subscription.h>
 
 #include <functional>
 #include <string>

@@ -72,6 +72,10 @@ class Programs(TestCase):
         compiler = (os.environ.get("CXX", "c++"), "-std=c++17", "-fsyntax-only")
         self.output(*compiler, "-I", ROOT / "clients/cpp/include", HERE / "178577a/client_expressions.cpp")
 
+    def test_cpp_of_cf4f0be4_keeps_its_own_names(self):
+        compiler = (os.environ.get("CXX", "c++"), "-std=c++20", "-fsyntax-only")
+        self.output(*compiler, "-I", ROOT / "clients/cpp/include", HERE / "cf4f0be4/client_names.cpp")
+
     def test_the_cpp_program_with_a_router_inside_of_df4afa6(self):
         file = self.world.write("inside.yml", "machines: {inside: {}}\n")
         self.assertRegex(

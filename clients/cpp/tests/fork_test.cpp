@@ -1,6 +1,7 @@
 // What a child of fork() inherits from a program with a client.
 #include <doctest/doctest.h>
 #include <jetway/client.h>
+#include <jetway/subscription.h>
 #include <sys/wait.h>
 
 #include "code_of.h"

@@ -1,6 +1,7 @@
 // Topics with threads and loops, and the client's bounds. clients/conformance tests the protocol.
 #include <doctest/doctest.h>
 #include <jetway/client.h>
+#include <jetway/subscription.h>
 
 #include "code_of.h"
 #include "router.h"

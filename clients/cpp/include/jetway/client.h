@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "jetway/detail/engine.h"
-#include "jetway/subscription.h"
+#include "jetway/detail/subscription.h"
 #include "jetway/version.h"
 
 namespace jetway {
@@ -197,9 +197,11 @@ public:
     //
     // With a `callback`, run() or process() calls it with each message, one at a time, while the Subscription
     // lives. If the router ends such a subscription, Options::on_error gets the reason.
-    [[nodiscard]] Subscription subscribe(const std::string& filter,
-                                         const Subscribing& subscribing = {},
-                                         std::function<void(const TopicMessage&)> callback = {}) {
+    //
+    // Include `jetway/subscription.h` to name these types as `jetway::Subscription` and so on.
+    [[nodiscard]] detail::Subscription subscribe(const std::string& filter,
+                                         const detail::Subscribing& subscribing = {},
+                                         std::function<void(const detail::TopicMessage&)> callback = {}) {
         detail::TopicEngine& running = topics();
         return {{engine_, &running}, running.subscribe(filter, subscribing, std::move(callback))};
     }

@@ -7,7 +7,7 @@
 
 #include "jetway/value.h"
 
-namespace jetway {
+namespace jetway::detail {
 
 struct Subscribing {
     bool latest = false;      // each topic's current value, and then always its newest
@@ -23,4 +23,4 @@ struct TopicMessage {
     bool gone = false;                    // with `latest`: the value has ended, and `data` is nil
 };
 
-}  // namespace jetway
+}  // namespace jetway::detail
