@@ -214,13 +214,19 @@ def javascript_page() -> Iterator[str]:
     yield ("The first constructor is Node's, and the second a browser's. Times are in milliseconds. A handler gets a\n"
            "[`Served`](#served). The options are in [`Options`](#options), [`Call`](#call), [`Serving`](#serving) "
            "and [`Mapping`](#mapping).")
-    base = types_of("client")["BaseClient"]
+    yield ('TypeScript knows `publish`, `flush`, `subscribe` and `mayHaveRun` after `import "jetway-client/0.5"`\n'
+           "([details](../clients/js/README.md#typescript)).")
+    base, additions = types_of("client")["BaseClient"], types_of("additions")
     members = types_of("index")["Client"].members + types_of("browser")["Client"].members + base.members
+    members = [one for one in members if one.comment != "@internal"] + additions["TopicMethods"].members
     yield from section(Declaration("Client", "", base.comment, members), "ts")
     for names, module in re.findall(r'\{([^}]*)\} from "\./(\w+)\.js"', read("clients/js/src/exports.ts")):
         if module != "legacy":
             for name in names.split(","):
-                yield from section(types_of(module)[name.split()[-1]], "ts")
+                declared = types_of(module)[name.split()[-1]]
+                if declared.name == "JetwayError":
+                    declared.members += additions["ErrorMarks"].members
+                yield from section(declared, "ts")
 
 
 def cpp_page() -> Iterator[str]:

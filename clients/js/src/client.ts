@@ -294,23 +294,19 @@ export class BaseClient {
     return sent;
   }
 
-  /**
-   * Publishes a message, and never waits for subscribers. Awaiting it is optional: it limits a loop to the router's pace,
-   * and the first call for a name throws the router's refusal. Errors that nobody awaits go to `onError`.
-   */
+  // additions.ts declares the next three methods for programs.
+
+  /** @internal */
   publish(topic: string, data?: unknown): Promise<void> {
     return this.#topics.publish(topic, data);
   }
 
-  /** Resolves when the router has handled all that was published so far. close() does this, too. */
+  /** @internal */
   flush(options: { timeout?: number } = {}): Promise<void> {
     return traced(this.#topics.wait("flushed", options.timeout));
   }
 
-  /**
-   * Subscribes to the topics that match `filter`, such as `temp/*`. Iterate the result at once, or await it first to know
-   * that the router has accepted it. It goes on after a reconnect.
-   */
+  /** @internal */
   subscribe<T = any>(filter: string, options: SubscribeOptions = {}): Subscription<T> & PromiseLike<Subscription<T>> {
     return this.#topics.subscribe(filter, options);
   }

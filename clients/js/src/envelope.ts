@@ -35,7 +35,7 @@ export interface Asked<T = any> extends Envelope<T> {
   /** 1, or more if a pool runs this job again. It is missing only in an `Asked` that a program has made. */
   attempt?: number;
   /** The same text for all runs of one call. It is empty for a one-way message, and missing only where `attempt` is. */
-  callId?: string;
+  callId?: any; // a string, but a program's subtype may give this name another type
 }
 
 /** An `Asked` that comes from serve(). */

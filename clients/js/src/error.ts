@@ -9,8 +9,6 @@ export class JetwayError extends Error {
   readonly at: string;
   /** True if a handler has or may have begun, whatever the code. */
   declare readonly begun?: boolean;
-  /** False only if no handler has got the call, or ever will. Then a retry is safe. */
-  declare readonly mayHaveRun?: boolean;
 
   constructor(code: string, message = "", at = "") {
     super(message || code);

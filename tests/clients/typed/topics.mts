@@ -1,5 +1,6 @@
 // Uses the types of topics. It is compiled, and not run.
-import { Client, type Options, type Subscription, type TopicMessage } from "jetway-client";
+import "jetway-client/0.5";
+import { Client, type JetwayError, type Options, type Subscription, type TopicMessage } from "jetway-client";
 
 const client = new Client();
 client.publish("temp/kitchen", 21.5);
@@ -9,6 +10,17 @@ for await (const { data, missed } of client.subscribe<number>("temp/*", { latest
 }
 using subscription: Subscription<number> = await client.subscribe<number>("temp/**");
 export const message: TopicMessage<number> | undefined = await subscription.get({ timeout: 1000 });
+// @ts-expect-error: a topic is a string
+client.publish(1);
+export const isSafe = (error: JetwayError): boolean => error.mayHaveRun === false;
+// @ts-expect-error: a call's id is a string
+await client.serve("a", ({ callId }) => callId?.toFixed());
+
+export class Sensor extends Client {
+  override flush(): Promise<void> {
+    return this.publish("flushing").then(() => super.flush());
+  }
+}
 
 // The README's way to keep members of these names that have other types.
 const Base: new (router?: string, options?: Options) => Omit<Client, "publish" | "subscribe" | "flush"> = Client;
