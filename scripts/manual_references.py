@@ -231,8 +231,8 @@ def javascript_page() -> Iterator[str]:
 
 def cpp_page() -> Iterator[str]:
     yield from client_introduction("C++", "cpp")
-    yield ("Include `jetway/client.h`. All names are in the namespace `jetway`. To name `Subscription`, `Subscribing` or\n"
-           "`TopicMessage`, also include `jetway/subscription.h`.")
+    yield ("Include `jetway/client.h`. All names are in the namespace `jetway`. To name `Subscription`,\n"
+           "`Subscribing` or `TopicMessage`, also include `jetway/subscription.h`.")
     folder = ROOT / "clients/cpp/include/jetway"
     headers = [*folder.glob("*.h"), folder / "detail/subscription.h", folder / "detail/topic_message.h"]
     for header in sorted(headers, key=lambda path: (path.stem != "client", path.stem)):

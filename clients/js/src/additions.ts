@@ -18,6 +18,7 @@ interface TopicMethods {
    * Subscribes to the topics that match `filter`, such as `temp/*`. Iterate the result at once, or await it first to know
    * that the router has accepted it. It goes on after a reconnect.
    */
+  // biome-ignore lint/suspicious/noExplicitAny: programs use the data without a cast, as in an envelope
   subscribe<T = any>(filter: string, options?: SubscribeOptions): Subscription<T> & PromiseLike<Subscription<T>>;
 }
 
