@@ -19,6 +19,7 @@
 #include "jetway/detail/signals.h"
 #include "jetway/detail/topic_engine.h"
 #include "jetway/detail/wire.h"
+#include "jetway/detail/write_gatherer.h"
 #include "jetway/options.h"
 #include "jetway/stream.h"
 
@@ -191,14 +192,11 @@ public:
                 ++idle_threads_;
                 threads.emplace_back([this] { work_on_thread(); });
             } else if (!due_.empty() || has_job(Runner::main) || log_.has_lines()) {
-                if (options_.batch_writes && !has_gathered_) {
-                    gatherer_ = std::this_thread::get_id();
-                    gather_until_ = Clock::now() + gather_time;
-                }
+                gatherer_.on_work();
                 lock.unlock();
                 work(Runner::main);
                 lock.lock();
-            } else if (has_gathered_) {
+            } else if (gatherer_.has_gathered()) {
                 flush();
             } else if (has_ended_) {
                 break;
@@ -268,8 +266,6 @@ public:
 
 private:
     static constexpr std::size_t most_notices = 1000;
-    static constexpr std::chrono::microseconds gather_time{200};
-    static constexpr Duration write_delay_max{1};
 
     struct Errors {
         JetwayError error;
@@ -355,16 +351,14 @@ private:
     }
 
     void flush() {
-        has_gathered_ = false;
+        gatherer_.on_written();
         wire_.flush();
     }
 
-    // A write costs more than a quick handler or callback. So while run() has more of them to call,
-    // their envelopes leave together. If the next one takes long, the wire's thread writes instead.
     void flush_or_gather(Time now) {
-        if (gatherer_ == std::this_thread::get_id() && now < gather_until_ &&
-            (!due_.empty() || has_job(Runner::main)) && wire_.writes_by(now + write_delay_max)) {
-            has_gathered_ = true;
+        if (gatherer_.may_gather(now) && (!due_.empty() || has_job(Runner::main)) &&
+            wire_.writes_by(now + WriteGatherer::delay_max)) {
+            gatherer_.on_gathered();
         } else {
             flush();
         }
@@ -374,7 +368,7 @@ private:
 
     void add_due(std::function<void()> task) {
         due_.push_back(std::move(task));
-        ++arrivals_;
+        gatherer_.on_arrival();
         show_due();
     }
 
@@ -620,7 +614,9 @@ private:
     }
 
     void put(Incoming&& incoming) {
-        arrivals_ += incoming.is_one_way() ? 0U : 1U;
+        if (!incoming.is_one_way()) {
+            gatherer_.on_arrival();
+        }
         services_.put(std::move(incoming), Clock::now());
         show_due();
     }
@@ -657,12 +653,8 @@ private:
         }
         const bool had_set_aside = inbox_.has_set_aside();
         Time next = services_.turn(now, [this] { wire_.flush(); });
-        next = std::min({next, log_.flush(now), topics_.turn(now), map_calls_.next_turn()});
-        const bool may_gather = std::exchange(arrivals_, 0) > 1 && options_.batch_writes;
-        if (may_gather || has_gathered_) {  // see flush_or_gather()
-            next = std::min(next, now + write_delay_max);
-        }
-        has_gathered_ = false;
+        next = std::min({next, log_.flush(now), topics_.turn(now), map_calls_.next_turn(),
+                         gatherer_.turn(now)});
         const bool was_full = std::exchange(is_full_, !protocol_.calls().has_room_for_answers());
         if ((was_full && !is_full_) || had_set_aside || log_.has_lines()) {
             show_due();
@@ -700,10 +692,7 @@ private:
     std::uint64_t connections_ = 0;  // that a router has greeted
 
     const Answer no_answer_{[](const Value&, const JetwayError*) {}};
-    std::size_t arrivals_ = 0;  // requests and callbacks since the wire's last turn
-    std::thread::id gatherer_;
-    Time gather_until_{};
-    bool has_gathered_ = false;  // envelopes wait for a write
+    WriteGatherer gatherer_{options_.batch_writes};
 
     bool has_ended_ = false;
     bool is_paused_ = false;  // the wire doesn't read
