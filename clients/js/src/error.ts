@@ -21,8 +21,9 @@ Object.defineProperty(JetwayError.prototype, "name", { value: "JetwayError", con
 Object.defineProperty(JetwayError.prototype, "begun", { value: false, configurable: true, writable: true });
 Object.defineProperty(JetwayError.prototype, "mayHaveRun", { value: true, configurable: true, writable: true });
 
-function mark<T>(error: T, name: string, value: boolean): T {
-  if (error instanceof JetwayError) {
+// A program's subclass may have a `mayHaveRun` of its own.
+function mark<T>(error: T, name: "begun" | "mayHaveRun", value: boolean): T {
+  if (error instanceof JetwayError && (name === "begun" || error.constructor === JetwayError)) {
     Reflect.defineProperty(error, name, { value, configurable: true, writable: true });
   }
   return error;

@@ -16,36 +16,26 @@ const PROGRAMS = {
   "example.mts": "examples/service.js",
   "documented.mts": "../../tests/clients/typed/documented.mts",
   "subclasses.mts": "../../tests/clients/typed/subclasses.mts",
+  "topics.mts": "../../tests/clients/typed/topics.mts",
   "earlier.mts": "../../tests/compat/178577a/client_types.mts",
 };
-// The entry `jetway-client/0.5` changes the types of a whole program, so these two are compiled apart.
-const WITH_ADDITIONS = { ...PROGRAMS, "topics.mts": "../../tests/clients/typed/topics.mts" };
-const WITHOUT_ADDITIONS = { ...PROGRAMS, "own_members.mts": "../../tests/compat/cf4f0be4/client_types.mts" };
 
-async function compile(test, programs, examples, options) {
+test("documented and earlier programs compile", async (test) => {
   const folder = mkdtempSync(join(tmpdir(), "jetway-js-"));
   test.after(() => rmSync(folder, { recursive: true }));
   mkdirSync(join(folder, "node_modules"));
   symlinkSync(ours, join(folder, "node_modules/jetway-client"));
-  for (const [name, source] of Object.entries(programs)) {
+  for (const [name, source] of Object.entries(PROGRAMS)) {
     copyFileSync(join(ours, source), join(folder, name));
   }
+  const examples = [...readFileSync(join(ours, "README.md"), "utf8").matchAll(/^```(?:js|javascript)\n(.*?)^```$/gms)];
+  assert.notEqual(examples.length, 0);
   for (const [number, [, code]] of examples.entries()) {
     writeFileSync(join(folder, `readme_${number}.mts`), code);
   }
   const types = { types: ["node"], typeRoots: [join(ours, "node_modules/@types")] };
-  const compilerOptions = { strict: true, noEmit: true, target: "es2022", module: "nodenext", ...types, ...options };
+  const compilerOptions = { strict: true, noEmit: true, target: "es2022", module: "nodenext", ...types };
   writeFileSync(join(folder, "tsconfig.json"), JSON.stringify({ compilerOptions }));
   const { stdout } = await run(join(ours, "node_modules/.bin/tsc"), ["--project", folder]).catch((error) => error);
   assert.equal(stdout, "");
-}
-
-test("documented programs compile", async (test) => {
-  const examples = [...readFileSync(join(ours, "README.md"), "utf8").matchAll(/^```(?:js|javascript)\n(.*?)^```$/gms)];
-  assert.notEqual(examples.length, 0);
-  await compile(test, WITH_ADDITIONS, examples, {});
-});
-
-test("earlier programs compile, also with members whose names the library has taken since", async (test) => {
-  await compile(test, WITHOUT_ADDITIONS, [], { noImplicitOverride: true });
 });

@@ -64,7 +64,8 @@ def as_sent(error: JetwayError) -> JetwayError:
     """A handler may have run. Programs take `begun` for a handler's error, so only a misleading code gets it."""
     if error.code in NOT_RUN_CODES:
         vars(error)["begun"] = True
-    vars(error).pop("may_have_run", None)
+    if type(error) is JetwayError:  # a program's subclass may have an attribute of its own with this name
+        vars(error).pop("may_have_run", None)
     return error
 
 
