@@ -67,6 +67,9 @@ class Programs(TestCase):
     def test_python_of_cf4f0be4_keeps_its_own_members(self):
         self.assertEqual(self.output(sys.executable, HERE / "cf4f0be4/client_members.py"), "done\n")
 
+    def test_a_python_map_of_cf4f0be4_does_not_wait_after_bad_items(self):
+        self.assertEqual(self.output(sys.executable, HERE / "cf4f0be4/client_deadline.py"), "[1]\n")
+
     def test_python_of_df4afa6_imports_everything_with_a_star(self):
         program = "from jetway import *; print(VERSION, len(frame(PING, b'x')) - HEADER.size, KEYS['replyTo'])"
         self.assertEqual(self.output(sys.executable, "-c", program), "1 1 reply_to\n")
@@ -114,7 +117,8 @@ class Programs(TestCase):
         self.output(*npm, "run", "build", folder=copy / "clients/js")
         self.world.write("package.json", "{}")
         self.output(*npm, "install", "./clients/js", "@msgpack/msgpack@3.1.3", "ws@8.23.4", folder=copy)
-        for program in ("df4afa6/page.mjs", "178577a/client.mjs", "cf4f0be4/client_members.mjs"):
+        for program in ("df4afa6/page.mjs", "178577a/client.mjs", "cf4f0be4/client_members.mjs",
+                        "cf4f0be4/client_deadline.mjs"):
             with self.subTest(program):
                 printed = self.output("node", copy / "tests/compat" / program, f"ws://{self.host}:{self.web_port}/")
                 self.assertEqual(printed, "done\n")

@@ -31,8 +31,9 @@ export class Dispatcher extends Caller {
   #isDue = false;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(client: MapClient, { headers, timeout = Infinity, retries, maxLosses }: Mapping, onChange: () => void, onOutcome: Caller["onOutcome"]) {
-    super(new MapRule({ retries, lossesMax: maxLosses }), new Resumer(client, timeout), onOutcome);
+  constructor(client: MapClient, { headers, timeout = Infinity, retries, maxLosses, avoidFailing = false }: Mapping,
+    onChange: () => void, onOutcome: Caller["onOutcome"]) {
+    super(new MapRule({ retries, lossesMax: maxLosses, avoidsFailing: avoidFailing }), new Resumer(client, timeout), onOutcome);
     this.#client = client;
     this.#headers = headers;
     this.#timeout = timeout;

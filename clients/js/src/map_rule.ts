@@ -42,12 +42,14 @@ interface Worker {
 /** Workers are addresses, such as `client-7@gpu-1`. The methods with an item need a worker that has a call. */
 export class MapRule {
   readonly #options: { retries: number; lossesMax: number; retriesRejected: boolean };
+  readonly #failuresMax: number;
   #workers = new Map<string, Worker>();
   // Until then, a machine takes no item that must run apart. It is Infinity while one runs there.
   #takenUntil = new Map<string, number>();
   #firstJoinedAt = Infinity;
 
-  constructor({ retries = 0, lossesMax = 5, retriesRejected = false } = {}) {
+  constructor({ retries = 0, lossesMax = 5, retriesRejected = false, avoidsFailing = true } = {}) {
+    this.#failuresMax = avoidsFailing ? FAILURES_IN_ROW_MAX : Infinity;
     this.#options = { retries, lossesMax, retriesRejected };
   }
 
@@ -74,10 +76,10 @@ export class MapRule {
       return false;
     }
     if (item.isUntried(worker)) { // at the start, the sound workers get time to show up
-      return this.#known(worker).failuresInRow < FAILURES_IN_ROW_MAX || now >= this.#firstJoinedAt + RETRY_PAUSE;
+      return this.#known(worker).failuresInRow < this.#failuresMax || now >= this.#firstJoinedAt + RETRY_PAUSE;
     }
     const hasBetter = () => [...this.#workers].some(([address, { calls, failuresInRow }]) =>
-      calls > 0 && failuresInRow < FAILURES_IN_ROW_MAX && item.isUntried(address));
+      calls > 0 && failuresInRow < this.#failuresMax && item.isUntried(address));
     return now >= item.retryAt && !hasBetter() && (item.excusedAt.length === 0 || !this.#hasSoundWorker(item, now));
   }
 
@@ -114,7 +116,7 @@ export class MapRule {
   #onFailed(item: History, worker: string, ending: Ending, now: number): Verdict {
     const known = this.#known(worker);
     const isWorkersFault = ending === "unfit"
-      || (ending === "failed" && known.failuresInRow >= FAILURES_IN_ROW_MAX && this.#hasSoundWorker(item, now));
+      || (ending === "failed" && known.failuresInRow >= this.#failuresMax && this.#hasSoundWorker(item, now));
     known.failuresInRow = ending === "rejected" ? 0 : known.failuresInRow + 1;
     item.attempt += ending === "unfit" ? 0 : 1;
     item.retryAt = now + RETRY_PAUSE;
@@ -127,7 +129,7 @@ export class MapRule {
   }
 
   #hasSoundWorker(item: History, now: number): boolean {
-    return [...this.#workers].some(([address, known]) => known.failuresInRow < FAILURES_IN_ROW_MAX && !known.isLost
+    return [...this.#workers].some(([address, known]) => known.failuresInRow < this.#failuresMax && !known.isLost
       && (known.calls > 0 || now < known.expectedUntil) && item.isUntried(address));
   }
 }

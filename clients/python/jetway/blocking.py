@@ -107,7 +107,7 @@ class Client:
     def map(self, destination: str, items: Iterable[Any], *, ordered: bool = True,
             return_errors: bool = False, window: int = maps.WINDOW, headers: Optional[Dict[str, str]] = None,
             timeout: Optional[float] = None, retries: int = 0,
-            max_losses: int = LOSSES_MAX) -> Generator[Any, None, None]:
+            max_losses: int = LOSSES_MAX, avoid_failing: bool = False) -> Generator[Any, None, None]:
         """Runs the service's handler for each item, on all its workers, and yields the results in order.
 
         It reads `items` lazily, at most `window` ahead. Without `ordered`, it yields (index, result) as they finish.
@@ -115,6 +115,7 @@ class Client:
         lost runs again. `timeout` limits each wait without any worker. Leaving the loop cancels the rest.
         An item whose handler has failed runs again up to `retries` times, on another machine if one is working.
         An item fails with `link-lost` when it has lost `max_losses` workers.
+        With `avoid_failing`, other workers take over the failed items of a worker whose last five items have failed.
         """
         self._start()
         loop = self._loop
@@ -122,7 +123,7 @@ class Client:
             raise not_run(JetwayError("closed", "this client was closed"))
         return maps.run_from_thread(loop, self._client.engine, maps.Window(items, ordered, return_errors, window),
                                     maps.checked_service(destination), trace.outgoing(headers), timeout,
-                                    MapRule(retries, max_losses))
+                                    MapRule(retries, max_losses, avoids_failing=avoid_failing))
 
     def request_all(self, destination: str, data: Any = None, *, headers: Optional[Dict[str, str]] = None,
                     timeout: Optional[float] = None) -> List[Envelope]:

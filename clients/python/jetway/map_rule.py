@@ -52,10 +52,12 @@ class _Worker:
 class MapRule:
     """A worker needs a call, from on_joined() to on_left(), for the other methods. on_ended() follows on_placed()."""
 
-    def __init__(self, retries: int = 0, losses_max: int = LOSSES_MAX, retries_rejected: bool = False) -> None:
+    def __init__(self, retries: int = 0, losses_max: int = LOSSES_MAX, retries_rejected: bool = False,
+                 avoids_failing: bool = True) -> None:
         if losses_max < 1:
             raise ValueError(f"max_losses is {losses_max}, and must be at least 1")
         self._retries, self._losses_max, self._retries_rejected = retries, losses_max, retries_rejected
+        self._failures_max = FAILURES_IN_ROW_MAX if avoids_failing else inf
         self._workers: dict[str, _Worker] = {}
         self._taken_until: dict[str, float] = {}  # until then, a machine takes no item that must run apart
         self._first_joined_at = inf
@@ -79,10 +81,10 @@ class MapRule:
         if item.runs_apart and now < self._taken_until.get(machine_of(worker), now):
             return False
         if item.is_new_to(worker):  # at the start, the sound workers get time to show up
-            is_failing = self._workers[worker].failures_in_row >= FAILURES_IN_ROW_MAX
+            is_failing = self._workers[worker].failures_in_row >= self._failures_max
             return not is_failing or now >= self._first_joined_at + RETRY_PAUSE
         return (now >= item.retry_at
-                and not any(known.calls and known.failures_in_row < FAILURES_IN_ROW_MAX and item.is_new_to(address)
+                and not any(known.calls and known.failures_in_row < self._failures_max and item.is_new_to(address)
                             for address, known in self._workers.items())
                 and not (item.excused_at and self._has_sound_worker(item, now)))
 
@@ -109,14 +111,14 @@ class MapRule:
         return "again" if item.losses < self._losses_max else "failed"
 
     def _has_sound_worker(self, item: History, now: float) -> bool:
-        return any(known.failures_in_row < FAILURES_IN_ROW_MAX and not known.is_lost
+        return any(known.failures_in_row < self._failures_max and not known.is_lost
                    and (known.calls or now < known.expected_until) and item.is_new_to(address)
                    for address, known in self._workers.items())
 
     def _on_failed(self, item: History, worker: str, ending: Ending, now: float) -> Verdict:
         known = self._workers[worker]
         is_workers_fault = ending == "unfit" or (
-            ending == "failed" and known.failures_in_row >= FAILURES_IN_ROW_MAX and self._has_sound_worker(item, now))
+            ending == "failed" and known.failures_in_row >= self._failures_max and self._has_sound_worker(item, now))
         known.failures_in_row = 0 if ending == "rejected" else known.failures_in_row + 1
         item.attempt += ending != "unfit"
         item.retry_at = now + RETRY_PAUSE

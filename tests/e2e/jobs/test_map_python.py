@@ -100,6 +100,23 @@ class Maps(MapMesh):
         self.assertEqual(list(self.client().map("work", range(50), retries=1)), list(range(50)))
         self.assertEqual(set(attempts[2:]), {1})
 
+    def test_with_avoid_failing_a_broken_worker_costs_only_five_items(self):
+        failures, has_joined, is_failing = itertools.count(1), threading.Event(), threading.Event()
+
+        def fail(job):
+            has_joined.wait(30)
+            if next(failures) > 5:
+                is_failing.set()
+            raise OSError("no GPU")
+
+        def succeed(job):
+            has_joined.set()
+            return is_failing.wait(30)
+        self.work(fail)
+        self.client().serve("work", succeed)
+        results = list(self.client().map("work", range(20), return_errors=True, avoid_failing=True))
+        self.assertEqual(results.count(True), 15)
+
     def test_a_request_with_an_array_names_map(self):
         with self.assertRaisesRegex(TypeError, "client.map"):
             self.client().request("work", np.zeros(2))
