@@ -64,6 +64,12 @@ class Programs(TestCase):
     def test_python_of_178577a_that_keeps_envelopes(self):
         self.assertEqual(self.output(sys.executable, HERE / "178577a/client_envelopes.py"), "done\n")
 
+    def test_python_of_cf4f0be4_keeps_its_own_members(self):
+        self.assertEqual(self.output(sys.executable, HERE / "cf4f0be4/client_members.py"), "done\n")
+
+    def test_a_python_map_of_cf4f0be4_does_not_wait_after_bad_items(self):
+        self.assertEqual(self.output(sys.executable, HERE / "cf4f0be4/client_deadline.py"), "[1]\n")
+
     def test_python_of_df4afa6_imports_everything_with_a_star(self):
         program = "from jetway import *; print(VERSION, len(frame(PING, b'x')) - HEADER.size, KEYS['replyTo'])"
         self.assertEqual(self.output(sys.executable, "-c", program), "1 1 reply_to\n")
@@ -71,6 +77,10 @@ class Programs(TestCase):
     def test_cpp_expressions_of_178577a_compile(self):
         compiler = (os.environ.get("CXX", "c++"), "-std=c++17", "-fsyntax-only")
         self.output(*compiler, "-I", ROOT / "clients/cpp/include", HERE / "178577a/client_expressions.cpp")
+
+    def test_cpp_of_cf4f0be4_keeps_its_own_names(self):
+        compiler = (os.environ.get("CXX", "c++"), "-std=c++20", "-fsyntax-only")
+        self.output(*compiler, "-I", ROOT / "clients/cpp/include", HERE / "cf4f0be4/client_names.cpp")
 
     def test_the_cpp_program_with_a_router_inside_of_df4afa6(self):
         file = self.world.write("inside.yml", "machines: {inside: {}}\n")
@@ -107,7 +117,12 @@ class Programs(TestCase):
         self.output(*npm, "run", "build", folder=copy / "clients/js")
         self.world.write("package.json", "{}")
         self.output(*npm, "install", "./clients/js", "@msgpack/msgpack@3.1.3", "ws@8.23.4", folder=copy)
-        for program in ("df4afa6/page.mjs", "178577a/client.mjs"):
+        for program in ("df4afa6/page.mjs", "178577a/client.mjs", "cf4f0be4/client_members.mjs",
+                        "cf4f0be4/client_deadline.mjs"):
             with self.subTest(program):
                 printed = self.output("node", copy / "tests/compat" / program, f"ws://{self.host}:{self.web_port}/")
                 self.assertEqual(printed, "done\n")
+        with self.subTest("types without the entry jetway-client/0.5"):
+            programs = [copy / "tests/compat" / release / "client_types.mts" for release in ("178577a", "cf4f0be4")]
+            options = ("--strict", "--noImplicitOverride", "--noEmit", "--target", "es2022", "--module", "nodenext")
+            self.output(copy / "clients/js/node_modules/.bin/tsc", *options, *programs, folder=copy)
