@@ -124,6 +124,9 @@ private:
 
     void add(const client::Publication& message) {
         missed_ += message.missed.value_or(0);
+        if (!message.missed && !options_.filter.latest && uncertain_.empty()) {
+            uncertain_ = std::string(message.topic) + " from " + std::string(message.source);
+        }
         if (const auto showable =
                 options_.raw ? check_showable(message.data) : base::Result<void>();
             !showable) {
@@ -161,6 +164,11 @@ private:
             reported_ = total;
             next_report_ = runtime_.now() + std::chrono::seconds(1);
         }
+        if (!uncertain_.empty()) {
+            complain("may have missed messages, such as those of " +
+                     console::printable(std::exchange(uncertain_, {})));
+            next_report_ = runtime_.now() + std::chrono::seconds(1);
+        }
     }
 
     client::Client& client_;
@@ -175,6 +183,7 @@ private:
     std::uint64_t seen_ = 0;
     std::uint64_t missed_ = 0;
     std::uint64_t reported_ = 0;
+    std::string uncertain_;  // a topic whose `missed` was unknown, until that is reported
     base::Instant next_report_{};
     bool is_answered_ = false;
     bool is_stopping_ = false;

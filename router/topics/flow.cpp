@@ -50,6 +50,9 @@ std::size_t Reader::replay_log() {
     const Log& log = flow->store->log;
     has_gap_ = start_.after != 0 || start_.at < log.lost_at;
     lost_serial_ = log.lost_serial;
+    if (has_gap_ && std::min(lost_serial_, flow->store->ended_serial) > start_.after) {
+        seen_since_gap_.emplace(outlet.context());
+    }
     const auto first = std::ranges::partition_point(log.entries(), [this](const Log::Entry& one) {
         return start_.after != 0 ? one.message->stamp.serial <= start_.after : one.at < start_.at;
     });
@@ -59,6 +62,15 @@ std::size_t Reader::replay_log() {
         }
     }
     return static_cast<std::size_t>(log.entries().end() - first);
+}
+
+// A topic's count begins anew when its value has ended, so it doesn't show the messages before that.
+bool Reader::may_follow_lost_count(const Message& message) {
+    if (!seen_since_gap_ || message.stamp.first <= start_.after) {
+        return false;
+    }
+    bool* is_seen = seen_since_gap_->at(message.key());
+    return is_seen == nullptr || !std::exchange(*is_seen, true);
 }
 
 // Corrects `carried` if the log had lost the topic's previous message when this reader began.
@@ -83,6 +95,7 @@ void Reader::on_message(const MessagePtr& message, Missed missed) {
         return;
     }
     missed = missed_before(message->stamp, missed);
+    missed = may_follow_lost_count(*message) ? missed_unknown : missed;
     // A count begins anew after a restart, and the client may know the topic from before.
     const bool is_first = add_missed(missed, 1) >= message->stamp.count;
     outlet.queue.push(message, id, is_resumed_ && is_first ? missed_unknown : missed);
@@ -104,6 +117,7 @@ void Reader::on_gone(const MessagePtr& gone, const MessagePtr& last_value) {
 void Reader::on_source_restarted() {
     start_.after = highest_sent_ = 0;
     has_gap_ = false;
+    seen_since_gap_.reset();
     has_seen_restart_ = true;
     ranges_.clear();
     has_begun_ = true;  // every value of the new incarnation has yet to come

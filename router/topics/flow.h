@@ -9,6 +9,7 @@
 #include <functional>
 #include <list>
 #include <map>
+#include <optional>
 
 #include "router/topics/queue.h"
 #include "router/topics/store.h"
@@ -88,6 +89,7 @@ private:
         std::uint64_t floor = 0;
     };
     bool is_ahead(const Message& message) const;
+    bool may_follow_lost_count(const Message& message);
     Missed missed_before(const Stamp& stamp, Missed carried);
     void mark();
 
@@ -101,6 +103,8 @@ private:
     std::uint64_t first_serial_ = 0;
     std::uint64_t lost_serial_ = 0;
     bool has_gap_ = false;
+    // The topics since the gap. It is set only if the gap may hold all messages of an ended value.
+    std::optional<Tallies<bool>> seen_since_gap_;
 
     // With `latest`.
     bool has_begun_ = false;
@@ -128,6 +132,7 @@ public:
     virtual void end_reader(Reader& reader, const base::Error& why) = 0;
     virtual void on_forbidden(Reader& /*reader*/, const base::Error& /*why*/) {}
 
+    Context& context() const { return context_; }
     void wake() { context_.wake(*this); }
     void begin_scan(ReaderId reader);
     // Memory is short: a long queue of current values gives way to a scan of the store.

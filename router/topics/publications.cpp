@@ -229,6 +229,7 @@ void Publications::apply_rules() {
 void Publications::end_values(Name& name, const std::vector<MessagePtr>& values) {
     for (const MessagePtr& value : values) {
         Stamp stamp = value->stamp;
+        name.store->ended_serial = std::max(name.store->ended_serial, stamp.serial);
         stamp.serial = ++serial_;
         const auto gone = std::make_shared<Message>(context_.memory, value->origin, stamp,
                                                     value->topic(), std::nullopt);

@@ -176,6 +176,35 @@ TEST_SUITE("sim.topics") {
         CHECK(std::ranges::is_sorted(display.got, {}, &TopicClient::Message::number));
     }
 
+    TEST_CASE("`missed` is unknown if an outage has swallowed all messages of a new topic") {
+        for (const int outage : {40, 120}) {
+            CAPTURE(outage);
+            Mesh mesh(Scenario::linked(3, {{1, 0}, {2, 1}}));
+            TopicClient& steady = mesh.publisher(0);
+            const Viewer& recorder = mesh.viewer(2, {"temp/*"});
+            mesh.film(steady, "temp/old", 20);
+            const auto publish_once = [&mesh](int pause) {
+                TopicClient& cron = mesh.publisher(0);
+                cron.publish("temp/new");
+                mesh.pass(seconds(1));
+                cron.leave();
+                mesh.pass(seconds(pause));
+            };
+            mesh.world.cut(0);
+            publish_once(outage);
+            mesh.world.mend(0);
+            publish_once(45);
+            publish_once(15);
+            std::vector<std::optional<std::uint64_t>> missed;
+            for (const TopicClient::Message& one : recorder.got) {
+                if (one.topic == "temp/new") {
+                    missed.push_back(one.missed);
+                }
+            }
+            CHECK(missed == (outage == 40 ? decltype(missed){0, 0, 0} : decltype(missed){{}, 0}));
+        }
+    }
+
     TEST_CASE("no message is repeated after a clone has displaced its publisher") {
         Mesh mesh(Scenario::linked(3, {{1, 0}, {2, 1}}));
         TopicClient& camera = mesh.publisher(0);
