@@ -176,7 +176,7 @@ void InputLines::read_more() {
             ++known_;
         }
     }
-    if (line_number_ == 0 && !failure_) {
+    if (line_number_ == 0 && !failure_ && options_.is_strict) {
         failure_ = refuse_utf16(unread_);
     }
 }
@@ -208,7 +208,13 @@ std::optional<MapInput> InputLines::next() {
                       options_.suffix;
     }
     if (std::error_code ignored; line_number_ == 1) {
-        line.text.erase(0, line.text.starts_with(list_order_mark) ? list_order_mark.size() : 0);
+        if (const std::optional<base::Error> why = refuse_utf16(line.text)) {
+            complain("warning: " + why->detail);
+        } else if (line.text.starts_with(list_order_mark) && options_.strips_order_mark) {
+            line.text.erase(0, list_order_mark.size());
+        } else if (line.text.starts_with(list_order_mark)) {
+            complain("warning: the first line has a byte order mark, which --strip-bom removes");
+        }
         if (std::filesystem::is_regular_file(line.text, ignored)) {
             complain(
                 "each line is sent as text: to send the files that the lines name, use "

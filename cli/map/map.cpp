@@ -52,15 +52,18 @@ int run_map_calls(const MapOptions& options, MapInputs& inputs, client::Client& 
         ::poll(&output, 1, 0) > 0 ? void(exit_code = exit_by_signal + SIGPIPE)
                                   : void(failure = {"failed", "can't write to standard output"});
     }
+    // A script may move inputs and outputs on purpose.
+    const auto warn_or_fail = [&](const std::string& what) {
+        options.is_strict ? void(failure = {"failed", what}) : report.remark("warning: " + what);
+    };
     if (exit_code == exit_yes && !failure && is_replaced_folder(out, options.out)) {
-        failure = {"failed", options.out +
-                                 " was moved, removed or unmounted meanwhile, so it lacks outputs: "
-                                 "the same command makes them again"};
+        warn_or_fail(options.out +
+                     " was moved, removed or unmounted meanwhile, so it lacks outputs: the same "
+                     "command makes them again");
     }
     if (exit_code == exit_yes && !failure && inputs.vanished() > 0) {
-        failure = {"failed",
-                   console::format_plural(inputs.vanished(), "input") +
-                       " disappeared without an output: was a folder moved or unmounted?"};
+        warn_or_fail(console::format_plural(inputs.vanished(), "input") +
+                     " disappeared without an output: was a folder moved or unmounted?");
     }
     if (failure) {
         report.remark(failure->detail);
@@ -178,6 +181,11 @@ void add_map(CLI::App& verb, Context& context) {
         ->needs(out);
     verb.add_flag("--newline", options->keeps_newline,
                   "send each line with a newline, as the shell's `read` needs");
+    verb.add_flag("--strip-bom", options->strips_order_mark,
+                  "remove a UTF-8 byte order mark from the first line");
+    verb.add_flag("--strict", options->is_strict,
+                  "fail if inputs keep changing or disappear, if --out is replaced, or if the "
+                  "lines are UTF-16");
     add_headers(verb, options->headers);
     verb.add_flag("--json", options->json, "print a line of JSON for each input");
     add_router_options(verb, *router);

@@ -276,9 +276,12 @@ void MapCall::on_content(base::ByteView bytes, bool is_last) {
     }
     if (is_last) {
         channel_->end();
+        // A log never stops growing, so its last output is kept. The end of the map names it.
+        const bool is_kept_anyway =
+            !caller_.options.is_strict && task->changes + 1 >= MapTask::changes_max;
         if (const std::string stamp =
                 stamp_of(task->input, caller_.options, input_.file ? input_.file->get() : -1);
-            !stamp.empty() && stamp != stamp_) {
+            !is_kept_anyway && !stamp.empty() && stamp != stamp_) {
             return end(Ending::returned, {"changed", "the file changes while it is converted"},
                        Trouble::input_changed);
         }

@@ -17,6 +17,9 @@ struct MapFailure {
 };
 
 struct MapTask {
+    // A file that keeps changing runs so often.
+    static constexpr int changes_max = 3;
+
     MapInput input{};
     std::uint64_t number = 0;
     std::vector<MapFailure> failures{};

@@ -38,7 +38,6 @@ void MapScheduler::conclude(MapCall& call) {
     using Ending = MapCall::Ending;
     using Trouble = MapCall::Trouble;
     using Verdict = services::MapRule::Verdict;
-    constexpr int changes_max = 3;
     const base::Instant now = loop_.now();
     if (!call.task) {
         if (!call.error.code.empty()) {
@@ -55,7 +54,7 @@ void MapScheduler::conclude(MapCall& call) {
     const Ending ending = call.trouble == Trouble::none ? call.ending : Ending::returned;
     Verdict verdict = caller_.rule.on_ended(task.item, call.worker, ending, now);
     task.may_have_run = task.may_have_run || call.started_at != base::never;
-    if (call.trouble == Trouble::input_changed && ++task.changes < changes_max) {
+    if (call.trouble == Trouble::input_changed && ++task.changes < MapTask::changes_max) {
         task.ready_at = now + std::chrono::seconds(2);
     } else if (call.trouble != Trouble::none) {
         task.failures.push_back({call.error});

@@ -34,8 +34,8 @@ class FileMesh(MapMesh):
     def map(self, *options, **how):
         return self.at("hub", "map", "work", self.inputs, "--out", self.out, *options, **how)
 
-    def begin_map(self, *paths):
-        caller = self.world.process("map", BINARY, "map", "work", self.inputs, *paths, "--out", self.out,
+    def begin_map(self, *arguments):
+        caller = self.world.process("map", BINARY, "map", "work", self.inputs, *arguments, "--out", self.out,
                                     "--socket", self.routers["hub"].socket)
         caller.wanted = True
         return caller

@@ -9,6 +9,8 @@ from tests.e2e.configuration.test_durability import STRACE, needs_strace
 from tests.e2e.jobs.test_map import COPY, FileMesh
 from tests.fixtures.harness import until
 
+WITH_UTF16 = ["sh", "-c", 'printf a | iconv -t UTF-16 | "$@"', "-"]
+
 
 class GatedMesh(FileMesh):
     def gated_worker(self, *options):
@@ -56,30 +58,53 @@ class Outputs(GatedMesh):
         self.succeeds(self.map("--folders"))
         self.assertEqual(self.outputs(), {"a/made": b"1"})
 
-    def test_a_map_fails_if_its_folder_was_moved_away(self):
+    def move_the_folder_away(self, *options, exit_code):
         self.write({"a": b"1", "b": b"2"})
         self.gated_worker()
-        caller = self.begin_map()
-        caller.expected = (1,)
+        caller = self.begin_map(*options)
+        caller.expected = (exit_code,)
         self.passes.write(b".")
         until(self.outputs)
         self.out.rename(self.world.folder / "moved")
         self.passes.write(b".")
-        self.assertEqual(caller.wait(30), 1)
+        self.assertEqual(caller.wait(30), exit_code)
         self.assertIn("was moved, removed or unmounted", caller.text())
 
-    def test_a_map_fails_if_inputs_disappear_before_their_turn(self):
+    def test_a_script_may_move_the_folder_away(self):
+        self.move_the_folder_away(exit_code=0)
+
+    def test_a_strict_map_fails_if_its_folder_was_moved_away(self):
+        self.move_the_folder_away("--strict", exit_code=1)
+
+    def remove_an_input_before_its_turn(self, *options, exit_code):
         self.write({str(number): b"1" for number in range(20)})
         (self.world.folder / "card").mkdir()
         last = self.world.write("card/x", "2")
         self.gated_worker()
-        caller = self.begin_map(last.parent)
-        caller.expected = (1,)
+        caller = self.begin_map(last.parent, *options)
+        caller.expected = (exit_code,)
         until(self.runs)
         last.unlink()
         self.passes.write(b"." * 20)
-        self.assertEqual(caller.wait(30), 1)
+        self.assertEqual(caller.wait(30), exit_code)
         self.assertIn("1 input disappeared", caller.text())
+
+    def test_a_script_may_remove_inputs_before_their_turn(self):
+        self.remove_an_input_before_its_turn(exit_code=0)
+
+    def test_a_strict_map_fails_if_inputs_disappear_before_their_turn(self):
+        self.remove_an_input_before_its_turn("--strict", exit_code=1)
+
+    def test_a_log_that_keeps_growing_gets_an_output_unless_the_map_is_strict(self):
+        self.write({"log": b"line\n"})
+        self.worker(f"{COPY}; echo line >>{self.inputs}/log", "--files")
+        done = self.map()
+        self.succeeds(done)
+        self.assertEqual(set(self.outputs()["log"].split()), {b"line"})
+        self.assertIn(f"{self.inputs}/log or --header has changed", done.stderr)
+        (self.out / "log").unlink()
+        self.fails(self.map("--strict"), 1, "the file changes while it is converted")
+        self.assertEqual(self.outputs(), {})
 
     def test_an_input_that_grows_and_is_then_moved_is_not_done(self):
         self.write({"a": b"half"})
@@ -127,12 +152,19 @@ class Outputs(GatedMesh):
 
     def test_lines(self):
         self.worker("wc -c")
-        self.assertEqual(self.succeeds(self.at("hub", "map", "work", "--newline", stdin="\ufeffab\r\nc")), "3\n2\n")
+        done = self.at("hub", "map", "work", "--newline", "--strip-bom", stdin="\ufeffab\r\nc")
+        self.assertEqual(self.succeeds(done), "3\n2\n")
         done = self.at("hub", "map", "work", stdin=f"a\n{'x' * 2**21}\nbc\n")
         self.fails(done, 2, "more than 1 MiB")
         self.assertEqual(done.stdout, "1\n2\n")
-        done = self.at("hub", "map", "work", inside=["sh", "-c", 'echo a | iconv -t UTF-16 | "$@"', "-"])
-        self.fails(done, 2, "UTF-16")
+        self.fails(self.at("hub", "map", "work", "--strict", inside=WITH_UTF16), 2, "UTF-16")
+
+    def test_lines_keep_their_byte_order_mark_and_their_encoding(self):
+        self.worker("wc -c")
+        marked, wide = self.at("hub", "map", "work", stdin="\ufeffab"), self.at("hub", "map", "work", inside=WITH_UTF16)
+        self.assertEqual((self.succeeds(marked), self.succeeds(wide)), ("5\n", "4\n"))
+        self.assertIn("--strip-bom", marked.stderr)
+        self.assertIn("UTF-16", wide.stderr)
 
     def test_an_input_that_grows_runs_again(self):
         self.write({"a": b"half"})
