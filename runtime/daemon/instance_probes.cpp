@@ -127,16 +127,11 @@ private:
     io::Timer limit_;
 };
 
-// A busy server may accept no connection, so requests for /health would fill its listen queue.
-bool InstanceProbes::is_at_work(const Probe& probe) const {
-    const router::Router& router = carriers_.router();
+// The check `tcp` asks /health only until the server is up, because a later 503 may only mean "busy".
+bool InstanceProbes::is_up(const Probe& probe) const {
     const services::Registration* server =
-        router.services().registrations().find(probe.service, probe.address.text());
-    bool has_job = false;
-    router.calls().pools().running().jobs().for_each([&](const router::PoolJob& job) {
-        has_job = has_job || (job.worker != 0 && job.service == probe.service);
-    });
-    return has_job && server != nullptr && server->reason.empty();
+        carriers_.router().services().registrations().find(probe.service, probe.address.text());
+    return server != nullptr && server->reason.empty();
 }
 
 void InstanceProbes::begin(const Probe& probe) {
@@ -193,7 +188,7 @@ std::shared_ptr<const void> InstanceProbes::run(const Probe& probe, const Done& 
     if (check.kind == Kind::postgres || check.kind == Kind::redis) {
         return std::make_shared<RoleCall>(loop, endpoint_of(address), check, preface, done);
     }
-    if (!check.what.empty() && (check.asks_http() || !is_at_work(probe))) {  // a path
+    if (!check.what.empty() && (check.asks_http() || !is_up(probe))) {  // a path
         auto call = std::make_shared<std::optional<HttpCall>>();
         call->emplace(
             loop,

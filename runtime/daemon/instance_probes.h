@@ -38,7 +38,7 @@ private:
     using Done = std::function<void(const base::Result<services::ProbeOutcome>&)>;
     class Command;
 
-    bool is_at_work(const Probe& probe) const;
+    bool is_up(const Probe& probe) const;
     void begin(const Probe& probe);
     void run_and_tell(const Probe& probe);
     void confirm_standby(Probe probe);

@@ -158,31 +158,44 @@ class Slots(ScriptedServers):
 
 
 class Health(ScriptedServers):
-    def test_a_server_that_says_503_is_out_long_before_its_next_check(self):
-        server = self.serve("--check", "interval=1h")
+    def test_a_server_that_is_up_may_say_503_at_its_health_path(self):
+        server = self.serve("--check", "interval=10ms unhealthy=1")
+        self.ask_in_turn(1)
+        server.health, server.probes = status(503), 0
+        for _ in range(50):
+            self.are_served(self.ask())
+            self.assertEqual(server.probes, 0)
+
+    def test_with_a_strict_check_a_server_that_says_503_is_out_long_before_its_next_check(self):
+        server = self.serve("--check", "http=/health unhealthy=1 interval=1h")
         self.ask_in_turn(1)
         server.health = status(503)
+        self.is_out_until_it_is_ready(server)
 
+    def test_a_server_that_also_answers_a_request_with_503_is_out(self):
+        server = self.serve("--check", "interval=1h")
+        self.ask_in_turn(1)
+        server.health = server.answer = status(503)
+        self.is_out_until_it_is_ready(server)
+
+    def is_out_until_it_is_ready(self, server):
         def held_request():
             client = self.ask()
             until(lambda: select.select([client.sock], [], [], 0)[0] or "status 503" in str(self.hub.ask("services")))
             return "status 503" in str(self.hub.ask("services")) and client
         client = until(held_request, 30)
         self.have_to_wait(1)
-        server.health = GOOD
+        server.health = server.answer = GOOD
         self.are_served(client)
 
-    def test_http2_and_silence_pass_the_default_check_and_503_does_not(self):
-        server = self.serve("--check", "interval=50ms timeout=200ms unhealthy=1", health=b"\0\0\0\4\0\0\0\0\0")
-        self.ask_in_turn(1)
-        server.health, server.probes = None, 0
-        until(lambda: server.probes > 2)
-        self.are_served(self.ask())
-        server.health = status(503)
+    def test_http2_passes_the_default_check_and_503_does_not(self):
+        server = self.serve(health=status(503))
         until(lambda: "status 503" in str(self.hub.ask("services")))
+        server.health = b"\0\0\0\4\0\0\0\0\0"
+        self.are_served(self.ask())
 
     def test_a_slow_health_path_does_not_delay_every_request(self):
-        server = self.serve()
+        server = self.serve("--check", "http=/health unhealthy=1")
         self.ask_in_turn(1)
         server.seconds, server.probes = 0.3, 0
         self.ask_in_turn(6)

@@ -45,10 +45,13 @@ public:
 
     const std::string& host() const { return host_; }
 
-    // A server can restart between two of its checks, and listen while it loads.
+    // A server can restart between two of its checks, and listen while it loads. But its 503 may also
+    // mean "busy". So it is asked only after it has lost a request, or if its check allows no failure.
     void when_ready(OnReady then) {
         using Kind = services::Check::Kind;
-        if (!is_http() || (check_.kind != Kind::tcp && check_.kind != Kind::http) ||
+        const bool is_strict = check_.kind == Kind::http && check_.unhealthy == 1;
+        if (!(is_strict || has_lost_request_) || !is_http() ||
+            (check_.kind != Kind::tcp && check_.kind != Kind::http) ||
             check_.port != 0 || check_.asks_role() || carriers_.loop().now() < trusted_until_) {
             return then({});
         }
@@ -112,6 +115,7 @@ private:
     void on_probed(const base::Result<unsigned>& status) {
         const std::unique_ptr<HttpCall> ended = std::move(probe_);
         const std::vector<OnReady> waiting = std::exchange(awaiting_probe_, {});
+        has_lost_request_ = false;
         // A server that is slow, silent, or speaks only HTTP/2, is asked less often.
         const base::Instant now = carriers_.loop().now();
         trusted_until_ =
@@ -256,6 +260,7 @@ private:
             job.outcome =
                 base::Error{"failed", "the server's answer is incomplete, or has a status of 5xx"};
             trusted_until_ = {};
+            has_lost_request_ = has_lost_request_ || status == 503 || status < 400;
         } else if (exchange.awaits_request() || (exchange.awaits_response() && status == 0) ||
                    (exchange.only_reads() && (status == 404 || ignored_reads_ > 0))) {
             job.outcome = base::Error{status == 0 ? "cancelled" : "http-unjudged",
@@ -275,6 +280,7 @@ private:
                               .body_bytes_max = HttpServices::longest},
             std::move(server), std::chrono::hours(24),
             [this, &job](const base::Result<unsigned>& status) {
+                has_lost_request_ = has_lost_request_ || !status || *status == 503;
                 if (!status) {
                     return fail(job,
                                 {"failed", "no complete answer came: " + status.error().detail});
@@ -355,6 +361,7 @@ private:
     std::vector<OnReady> awaiting_probe_;
     base::Instant probed_at_{};
     base::Instant trusted_until_{};
+    bool has_lost_request_ = false;  // it has answered 503, or has broken off an answer
     unsigned ignored_reads_ = 0;
     std::size_t refused_ = 0;  // until review() has reported them
     std::list<std::shared_ptr<Job>> jobs_;
