@@ -51,7 +51,7 @@ void examine_workers(const Json& instances, const std::vector<RouterAnswers>& ro
                              "the slots of " + name + " have no effect, because it is no pool",
                              "jetway policy " + name + " pool wait=10m"});
         } else if (is_pool && kind != usual) {
-            found.push_back({Finding::Severity::warning, router->machine,
+            found.push_back({Finding::Severity::note, router->machine,
                              "the pool " + name + " has mixed kinds of workers: this one is " +
                                  worker_kinds[kind] + ", and another is " + worker_kinds[usual] +
                                  "; give each kind a pool of its own",

@@ -44,6 +44,7 @@ class Mistakes(ServerMesh):
         until(lambda: self.hub.ask("pools")["pools"][0]["slots"] == 5)
         client = self.hub.client()
         self.assertEqual([client.request("llm", number).data for number in range(10)], list(range(10)))
+        self.assertIn("mixed kinds of workers", self.succeeds(self.at("hub", "doctor")))
 
     def test_idle_connections_take_no_slot_although_one_server_has_a_tcp_address(self):
         address = self.free_address()
