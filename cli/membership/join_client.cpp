@@ -104,7 +104,6 @@ private:
                                 : message.error());
         } else if (has_sent_secret()) {
             result_.emplace(enrollment::Message{.machine = message->machine,
-                                                .host = message->host,
                                                 .ca = ca_,
                                                 .certificate = message->certificate,
                                                 .mesh = message->mesh});

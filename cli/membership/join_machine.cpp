@@ -6,7 +6,6 @@
 #include <cstring>
 
 #include "base/hex.h"
-#include "base/spelling.h"
 #include "cli/machine/systemd.h"
 #include "cli/membership/join_client.h"
 #include "cli/membership/member_files.h"
@@ -137,18 +136,10 @@ public:
         }
         token_ = with_addresses(
             token_, daemon::with_stored_mesh_file(*former_, io::folder_of(options_.file)).seeds);
-        const base::Result<enrollment::Message> standing =
-            ask_to_join(token_,
-                        {.request = "check",
-                         .secret = may_be_copy() ? base::to_hex(token_.secret) : "",
-                         .certificate = identity_->pem.certificate},
-                        file_proxy_);
+        const base::Result<enrollment::Message> standing = ask_to_join(
+            token_, {.request = "check", .certificate = identity_->pem.certificate}, file_proxy_);
         if (!standing && standing.error().cause.code == base::cause::revoked) {
             return may_rejoin() ? enroll() : standing.error();
-        }
-        if (standing && may_be_copy() &&
-            base::lower_case(standing->host) == base::lower_case(own_machine_name({}))) {
-            return other_name_error();
         }
         if (!is_valid) {
             return enroll();
@@ -184,25 +175,16 @@ private:
                                                    : machine_.listen_host();
     }
 
-    // The copy of a member's disk has another host name, and gets a token for that name.
-    bool may_be_copy() const {
-        return request_.rejoin == JoinRequest::Rejoin::always && !has_same_token() &&
-               options_.machine.empty() &&
-               base::lower_case(own_machine_name({})) != base::lower_case(former_->name);
-    }
-    base::Error other_name_error() const {
-        return {"usage",
-                options_.file + " says that this machine is " + former_->name +
-                    ". To join under another name, stop the router, and move that file and " +
-                    journal_->folder() + " away"};
-    }
-
     base::Result<void> check_kept_file() const {
         if (!former_) {
             return {};
         }
         if (!options_.machine.empty() && options_.machine != asked_name()) {
-            return other_name_error();
+            return base::Error{
+                "usage",
+                options_.file + " says that this machine is " + former_->name +
+                    ". To join under another name, stop the router, and move that file and " +
+                    journal_->folder() + " away"};
         }
         if (former_->router.relays && !request_.relays) {
             return base::Error{"usage",

@@ -122,10 +122,7 @@ bool Issuing::on_message(Session& session, const enrollment::Message& message) {
         const auto machine =
             check_certificate(message.certificate, carriers_.router().revocations());
         if (machine) {
-            const auto invited = message.secret.empty()
-                                     ? base::Error{}
-                                     : registrar_->members().folder().invitation(message.secret);
-            session.channel->finish({.machine = *machine, .host = invited ? invited->name : ""});
+            session.channel->finish({.machine = *machine});
             return false;
         }
         why = machine.error();

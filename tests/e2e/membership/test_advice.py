@@ -45,7 +45,9 @@ class Advice(StandbyMesh):
         token = self.invite("web2", "--offer", "site")
         command = ["join", token, "--file", self.file("web2")]
         self.fails(run_jetway(*command), 0, "NOT confined. If it is a copy")
-        self.fails(run_jetway(*command, inside=["env", "JETWAY_MACHINE=web2"]), 2, "certs away")
+        # A member whose host has been renamed looks the same, and its boot script must go on.
+        self.fails(run_jetway(*command, inside=["env", "JETWAY_MACHINE=web2"]), 0, "the token was not used")
+        self.fails(run_jetway(*command, "--machine", "web2"), 2, "certs away")
         self.file("web2").unlink()
         shutil.rmtree(self.certs("web2"))
         self.assertIn("has joined as web2", self.succeeds(self.join("web2", token)))
