@@ -198,20 +198,19 @@ base::Result<void> check_spares_key_holders(const std::string& token, IssuerFold
         const auto member = folder.facts().member_named(machine);
         return member && member->claims.token == token;
     };
-    const std::string unchanged =
-        ". Nothing has changed, and without --lock-out you can cancel the token";
+    const std::string outcome = ". The token is cancelled, but no machine is revoked";
     if (has_token(folder.machine().security.issuer)) {
         return base::Error{
             "forbidden",
             "the issuer itself has joined with this token: revoke the other machines by name" +
-                unchanged};
+                outcome};
     }
     if (const auto appointment = folder.files().appointment();
         appointment && has_token(appointment->standby)) {
         return base::Error{"forbidden", appointment->standby +
                                             " is the standby, and has joined with this token: "
                                             "first run `jetway standby --remove`" +
-                                            unchanged};
+                                            outcome};
     }
     return {};
 }
@@ -226,15 +225,12 @@ int lock_out_token(const std::string& given, const TokensOptions& options) {
     }
     folder->members().read_all();
     const base::Result<std::string> token = find_token_id(given, *folder);
-    if (const auto allowed = token ? check_spares_key_holders(*token, *folder) : token.error();
-        !allowed) {
-        return fail_setup(allowed.error());
-    }
-    base::Result<void> done = cancel_invitation(*token, folder->files());
+    base::Result<void> done = token ? cancel_invitation(*token, folder->files()) : token.error();
     if (!done && (done.error().code == "forbidden" || done.error().code == "damaged")) {
         complain("warning: " + done.error().detail + ", so check that it is the right one");
         done = {};
     }
+    done = done ? check_spares_key_holders(*token, *folder) : done;
     const base::Result<MeshFacts> before = read_mesh_facts(*router, options.router.timeout);
     done =
         done ? lock_out_machines(*token, *folder, runtime, *router, options.router.timeout) : done;

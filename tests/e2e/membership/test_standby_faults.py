@@ -92,10 +92,10 @@ class StandbyFaults(StandbyMesh):
         self.appoint(standby="third")
         until(lambda: "lacks" not in self.at("hub", "doctor").stdout + self.at("hub", "members").stdout, 30)
 
-    def test_a_lock_out_that_would_hit_the_standby_changes_nothing(self):
+    def test_a_lock_out_that_would_hit_the_standby_only_cancels_the_token(self):
         before = self.tokens()
         self.fails(self.on("hub", "tokens", "--cancel", before["second"]["id"], "--lock-out"), 6, "is the standby")
-        self.assertEqual(self.tokens(), before)
+        self.assertNotEqual(self.tokens().get("second"), before["second"])
         self.await_copy()
 
     def test_members_know_that_a_withdrawn_standby_renews_nothing(self):
