@@ -171,6 +171,7 @@ void FileJob::on_content(base::ByteView bytes, bool is_last) {
     }
     if (is_last) {
         worker_.receive_time = now - since_;
+        worker_.largest_input = std::max(worker_.largest_input, received_);
         enter(Phase::ready);
     }
 }

@@ -23,6 +23,7 @@ struct FileWorker {
     std::function<void()> start_next;
     base::Duration run_time{};  // of recent commands; zero after a failure
     base::Duration receive_time{};
+    std::uint64_t largest_input = 0;
     std::size_t failures_in_row = 0;
     bool is_stopping = false;
     std::map<std::string, base::Instant> suspended_callers{};  // and until when they count as such

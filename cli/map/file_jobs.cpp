@@ -68,16 +68,19 @@ int FileJobs::count(Phase first, Phase last) const {
 }
 
 // Short commands need several inputs ahead, because a call takes round trips to begin. A slow upload
-// adds up to two more.
+// adds up to two more, but only one if inputs are large: $TMPDIR need only have room for three.
 int FileJobs::wanted_slots() const {
     constexpr base::Duration lead_time = std::chrono::milliseconds(500);
     constexpr std::int64_t ahead_max = 32;
+    constexpr std::uint64_t small_input_bytes_max = std::uint64_t{16} << 20U;
+    const std::int64_t for_upload_max = worker_.largest_input > small_input_bytes_max ? 1 : 2;
     const base::Duration run_time = worker_.run_time;
     const std::int64_t more =
         count(Phase::empty, Phase::sending) == 0 || run_time == base::Duration{}
             ? 0
             : lead_time / run_time +
-                  std::min<std::int64_t>(2, 2 * (worker_.receive_time + lead_time) / run_time);
+                  std::min<std::int64_t>(for_upload_max,
+                                         2 * (worker_.receive_time + lead_time) / run_time);
     const int ahead = options_.jobs + static_cast<int>(std::min(more * options_.jobs, ahead_max));
     // Outputs must not pile up before a slow line.
     return ahead + std::min(count(Phase::running, Phase::sending), options_.jobs + ahead);
