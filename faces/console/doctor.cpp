@@ -424,9 +424,7 @@ private:
                 router.machine, std::move(what),
                 at(by_rule && !by_access_rule ? "terminals" : "refusals", router.machine),
                 "refusal " + text_at(row, "destination") + " " + code + " " + text_at(row, "why"));
-            found_.back().is_denied_call =
-                by_access_rule || is_question ||
-                (by_token && found_.back().what.find("(its token: ") != std::string::npos);
+            found_.back().is_denied_call = by_access_rule || is_question;
         }
     }
 

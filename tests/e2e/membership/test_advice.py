@@ -150,7 +150,7 @@ class Advice(StandbyMesh):
         self.assertEqual(self.alarms(), "")
         self.at("kiosk", "request", "db", "x")
         self.assertIn("its token", self.alarms())
-        self.assertEqual(self.alarms("--ignore-denied"), "")
+        self.assertIn("its token", self.alarms("--ignore-denied"))
 
     @unittest.skipUnless(os.environ.get("JETWAY_LONG"), "renewals take a minute")
     def test_the_ca_is_replaced_under_agents_and_a_standby(self):
