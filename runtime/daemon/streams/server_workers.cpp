@@ -51,8 +51,8 @@ public:
         using Kind = services::Check::Kind;
         const bool is_strict = check_.kind == Kind::http && check_.unhealthy == 1;
         if (!(is_strict || has_lost_request_) || !is_http() ||
-            (check_.kind != Kind::tcp && check_.kind != Kind::http) ||
-            check_.port != 0 || check_.asks_role() || carriers_.loop().now() < trusted_until_) {
+            (check_.kind != Kind::tcp && check_.kind != Kind::http) || check_.port != 0 ||
+            check_.asks_role() || carriers_.loop().now() < trusted_until_) {
             return then({});
         }
         awaiting_probe_.push_back(std::move(then));
