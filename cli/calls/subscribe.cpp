@@ -165,7 +165,7 @@ private:
             next_report_ = runtime_.now() + std::chrono::seconds(1);
         }
         if (!uncertain_.empty()) {
-            complain("may have missed messages, such as those of " +
+            complain("may have lost messages, such as those of " +
                      console::printable(std::exchange(uncertain_, {})));
             next_report_ = runtime_.now() + std::chrono::seconds(1);
         }
@@ -196,7 +196,9 @@ void add_subscribe(CLI::App& verb, Context& context) {
     verb.footer(
         "Prints a line `TOPIC: DATA` for each new message, in order. With --latest, it prints the\n"
         "current values, and then the newest one whenever stdout has taken the last. It says on\n"
-        "stderr how many messages it has missed; with --latest, only at the end.\n"
+        "stderr how many messages it has missed; with --latest, only at the end. Without "
+        "--latest,\n"
+        "it also says if it may have lost an unknown number, as after the source's restart.\n"
         "Ctrl-C ends it. When the router restarts, it reconnects.\n\n"
         "Examples:\n"
         "  jetway subscribe logs/app\n"

@@ -285,6 +285,8 @@ void Client::flush() {
 void Client::on_closed(const base::Error& why) {
     if (why.code == "certificate") {
         disconnect(why);
+    } else if (!is_open() && router_.endpoint.kind != io::Endpoint::Kind::tcp) {
+        disconnect({"closed", why.detail + ", before any HELLO"});
     } else if (!is_open()) {
         disconnect({"closed", why.detail + ", before any HELLO. Are the port and the scheme (such "
                                            "as tls://) right?"});

@@ -106,6 +106,16 @@ class TopicCommands(TestCase):
         self.await_exit(subscriber)
         self.assertEqual(out.read_text(), "before\nbetween\nafter\n")
 
+    def test_subscribe_reports_a_loss_of_unknown_size(self):
+        subscriber = self.start("subscribe log", "subscribed")
+        self.jetway("publish", "log", "before")
+        self.await_text(subscriber, "log: before")
+        self.mesh.routers.pop("hub").kill()
+        self.hub = self.mesh.start("hub")
+        self.await_text(subscriber, "connected again")
+        self.jetway("publish", "log", "after")
+        self.await_text(subscriber, "may have lost messages, such as those of log from hub")
+
     def read_late(self, options, count):
         """Publishes frames that no pipe can hold, and only then reads. Returns the numbers that came."""
         placeholder = self.fifo("frames")
