@@ -57,9 +57,10 @@ int run_map_calls(const MapOptions& options, MapInputs& inputs, client::Client& 
         options.is_strict ? void(failure = {"failed", what}) : report.remark("warning: " + what);
     };
     if (exit_code == exit_yes && !failure && is_replaced_folder(out, options.out)) {
-        warn_or_fail(options.out +
-                     " was moved, removed or unmounted meanwhile, so it lacks outputs: the same "
-                     "command makes them again");
+        warn_or_fail(
+            options.out +
+            " was moved, removed or unmounted meanwhile, so it lacks any outputs from before "
+            "then: the same command makes those again");
     }
     if (exit_code == exit_yes && !failure && inputs.vanished() > 0) {
         warn_or_fail(console::format_plural(inputs.vanished(), "input") +

@@ -168,7 +168,7 @@ base::Result<void> MapInputs::survey() {
         if (one->problem && one->problem->code == "usage") {
             return *one->problem;
         }
-        ++(is_skipped ? skipped_ : known_left_);
+        ++(is_skipped ? surveyed_skips_ : known_left_);
         ++unvisited_;
     }
     if (!all.irregular().empty()) {
@@ -188,7 +188,7 @@ std::optional<MapInput> MapInputs::next() {
             one->size = failed ? 0 : size;
             return one;
         }
-        skipped_ += lines_ ? 1U : 0U;
+        ++skipped_;
         outdated_lines_ += lines_ && is_outdated(*one, options_) ? 1U : 0U;
     }
     has_ended_ = true;

@@ -21,7 +21,7 @@ public:
     bool has_ended() const { return lines_ ? lines_->has_ended() : has_ended_; }
     std::uint64_t known_left() const { return lines_ ? lines_->known_left() : known_left_; }
     bool knows_total() const { return !lines_ || lines_->knows_total(); }
-    std::uint64_t skipped() const { return skipped_; }
+    std::uint64_t skipped() const { return std::max(surveyed_skips_, skipped_); }
     // At the end: so many files that needed a run were no longer found.
     std::uint64_t vanished() const { return std::min(known_left_, unvisited_); }
     std::optional<base::Error> failure() const { return lines_ ? lines_->failure() : std::nullopt; }
@@ -38,7 +38,8 @@ private:
     std::optional<InputLines> lines_;
     std::uint64_t known_left_ = 0;
     std::uint64_t unvisited_ = 0;  // with those that have an output
-    std::uint64_t skipped_ = 0;
+    std::uint64_t surveyed_skips_ = 0;
+    std::uint64_t skipped_ = 0;  // at their turn: another map may have made their outputs by then
     std::uint64_t outdated_lines_ = 0;
     bool has_ended_ = false;
 };

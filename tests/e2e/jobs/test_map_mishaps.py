@@ -95,6 +95,18 @@ class Outputs(GatedMesh):
     def test_a_strict_map_fails_if_inputs_disappear_before_their_turn(self):
         self.remove_an_input_before_its_turn("--strict", exit_code=1)
 
+    def test_an_output_that_another_map_makes_meanwhile_is_counted(self):
+        self.write({str(number): b"1" for number in range(20)})
+        (self.world.folder / "more").mkdir()
+        last = self.world.write("more/x", "2")
+        self.gated_worker()
+        caller = self.begin_map(last.parent)
+        until(self.runs)
+        (self.out / "x").write_text("2")
+        self.passes.write(b"." * 20)
+        self.assertEqual(caller.wait(30), 0)
+        self.assertIn("20 done, 0 failed, 1 had an output already", caller.text())
+
     def test_a_log_that_keeps_growing_gets_an_output_unless_the_map_is_strict(self):
         self.write({"log": b"line\n"})
         self.worker(f"{COPY}; echo line >>{self.inputs}/log", "--files")
