@@ -31,15 +31,15 @@ Check with_grace(Check check) {
 }
 
 // A server with slots is asked often until it is ready. It may listen while it loads, so an HTTP server
-// with the check `tcp` must not answer 503 at this path.
+// with the check `tcp` must also stop answering 503 at this path.
 Check next_check_of(const Registration& server) {
     Check check = server.check;
     if (!server.reason.empty() && slots_of(server.service) > 0) {
         check.interval = std::min<base::Duration>(check.interval, std::chrono::milliseconds(500));
-    }
-    if (slots_of(server.service) > 0 && check.kind == Check::Kind::tcp &&
-        server.where.scheme == envelope::InstanceAddress::Scheme::http) {
-        check.what = "/health";
+        if (check.kind == Check::Kind::tcp &&
+            server.where.scheme == envelope::InstanceAddress::Scheme::http) {
+            check.what = "/health";
+        }
     }
     return check;
 }

@@ -127,13 +127,6 @@ private:
     io::Timer limit_;
 };
 
-// The check `tcp` asks /health only until the server is up, because a later 503 may only mean "busy".
-bool InstanceProbes::is_up(const Probe& probe) const {
-    const services::Registration* server =
-        carriers_.router().services().registrations().find(probe.service, probe.address.text());
-    return server != nullptr && server->reason.empty();
-}
-
 void InstanceProbes::begin(const Probe& probe) {
     if (probe.address.speaks_ninep() && probe.check.kind == services::Check::Kind::tcp) {
         for_mounts_.push_back(probe);
@@ -188,7 +181,7 @@ std::shared_ptr<const void> InstanceProbes::run(const Probe& probe, const Done& 
     if (check.kind == Kind::postgres || check.kind == Kind::redis) {
         return std::make_shared<RoleCall>(loop, endpoint_of(address), check, preface, done);
     }
-    if (!check.what.empty() && (check.asks_http() || !is_up(probe))) {  // a path
+    if (!check.what.empty()) {  // a path
         auto call = std::make_shared<std::optional<HttpCall>>();
         call->emplace(
             loop,

@@ -38,7 +38,6 @@ private:
     using Done = std::function<void(const base::Result<services::ProbeOutcome>&)>;
     class Command;
 
-    bool is_up(const Probe& probe) const;
     void begin(const Probe& probe);
     void run_and_tell(const Probe& probe);
     void confirm_standby(Probe probe);

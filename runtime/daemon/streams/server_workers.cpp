@@ -9,6 +9,7 @@
 #include "runtime/daemon/streams/http_services.h"
 #include "runtime/daemon/streams/proxy_header.h"
 #include "runtime/daemon/streams/server_connection.h"
+#include "runtime/daemon/streams/server_readiness.h"
 
 namespace jetway::daemon {
 
@@ -31,7 +32,7 @@ public:
                         ? http_host(address_)
                         : "";
             finishes_ = std::erase(wanted->capabilities, services::finish_requests_option) > 0;
-            check_ = server->check;
+            readiness_.set_check(server->check);
             wanted->concurrency = services::slots_of(*wanted);
             std::ranges::replace(wanted->capabilities,
                                  services::slots_capability(wanted->concurrency),
@@ -40,32 +41,13 @@ public:
         if (std::exchange(attached_, wanted) != wanted && client_.is_open()) {
             wanted ? client_.attach(*wanted) : client_.detach(key_.first);
         }
-        return !jobs_.empty() || probe_ || (server != nullptr && client_.is_open());
+        return !jobs_.empty() || readiness_.is_probing() ||
+               (server != nullptr && client_.is_open());
     }
 
     const std::string& host() const { return host_; }
 
-    // A server can restart between two of its checks, and listen while it loads. But its 503 may also
-    // mean "busy". So it is asked only after it has lost a request, or if its check allows no failure.
-    void when_ready(OnReady then) {
-        using Kind = services::Check::Kind;
-        const bool is_strict = check_.kind == Kind::http && check_.unhealthy == 1;
-        if (!(is_strict || has_lost_request_) || !is_http() ||
-            (check_.kind != Kind::tcp && check_.kind != Kind::http) || check_.port != 0 ||
-            check_.asks_role() || carriers_.loop().now() < trusted_until_) {
-            return then({});
-        }
-        awaiting_probe_.push_back(std::move(then));
-        if (!probe_) {
-            probed_at_ = carriers_.loop().now();
-            probe_ = std::make_unique<HttpCall>(
-                carriers_.loop(),
-                HttpCall::Request{.server = endpoint_of(address_),
-                                  .message = {.host = http_host(address_), .path = health_path()},
-                                  .preface = preface()},
-                std::chrono::milliseconds(500), std::bind_front(&Worker::on_probed, this));
-        }
-    }
+    void when_ready(OnReady then) { readiness_.when_ready(preface(), std::move(then)); }
 
 private:
     struct Job {
@@ -91,8 +73,6 @@ private:
 
     bool is_http() const { return address_.scheme == envelope::InstanceAddress::Scheme::http; }
 
-    std::string health_path() const { return check_.asks_http() ? check_.what : "/health"; }
-
     base::Bytes preface() const {
         const services::ConfiguredService* listed =
             carriers_.router().services().configured(key_.first);
@@ -107,27 +87,14 @@ private:
     }
 
     void note_failure(services::ProbeOutcome outcome, const std::string& why) {
-        trusted_until_ = {};
+        readiness_.on_failure();
         carriers_.router().on_probed(key_, outcome, why, carriers_.loop().now());
         follow(carriers_.router().services().registrations().find(key_.first, key_.second));
     }
 
-    void on_probed(const base::Result<unsigned>& status) {
-        const std::unique_ptr<HttpCall> ended = std::move(probe_);
-        const std::vector<OnReady> waiting = std::exchange(awaiting_probe_, {});
-        has_lost_request_ = false;
-        // A server that is slow, silent, or speaks only HTTP/2, is asked less often.
-        const base::Instant now = carriers_.loop().now();
-        trusted_until_ =
-            now + std::max<base::Duration>(10 * (now - probed_at_),
-                                           std::chrono::milliseconds(status ? 100 : 10'000));
-        base::Result<void> ready;
-        if (status && *status == 503) {
-            ready = base::Error{"no-instance", "HTTP status 503 for " + health_path()};
+    void on_probed(const base::Result<void>& ready) {
+        if (!ready) {
             note_failure(services::ProbeOutcome::refused, ready.error().detail);
-        }
-        for (const OnReady& then : waiting) {
-            then(ready);
         }
         timer_.set(carriers_.loop().now());
     }
@@ -259,8 +226,10 @@ private:
         if (status >= 500 || (is_cut && status < 400)) {
             job.outcome =
                 base::Error{"failed", "the server's answer is incomplete, or has a status of 5xx"};
-            trusted_until_ = {};
-            has_lost_request_ = has_lost_request_ || status == 503 || status < 400;
+            readiness_.on_failure();
+            if (status == 503 || status < 400) {
+                readiness_.on_lost_request();
+            }
         } else if (exchange.awaits_request() || (exchange.awaits_response() && status == 0) ||
                    (exchange.only_reads() && (status == 404 || ignored_reads_ > 0))) {
             job.outcome = base::Error{status == 0 ? "cancelled" : "http-unjudged",
@@ -280,7 +249,9 @@ private:
                               .body_bytes_max = HttpServices::longest},
             std::move(server), std::chrono::hours(24),
             [this, &job](const base::Result<unsigned>& status) {
-                has_lost_request_ = has_lost_request_ || !status || *status == 503;
+                if (!status || *status == 503) {
+                    readiness_.on_lost_request();
+                }
                 if (!status) {
                     return fail(job,
                                 {"failed", "no complete answer came: " + status.error().detail});
@@ -356,12 +327,8 @@ private:
     std::optional<envelope::ServiceEntry> attached_;
     std::string host_;  // empty if requests keep theirs
     bool finishes_ = false;
-    services::Check check_;
-    std::unique_ptr<HttpCall> probe_;
-    std::vector<OnReady> awaiting_probe_;
-    base::Instant probed_at_{};
-    base::Instant trusted_until_{};
-    bool has_lost_request_ = false;  // it has answered 503, or has broken off an answer
+    ServerReadiness readiness_{carriers_.loop(), address_,
+                               std::bind_front(&Worker::on_probed, this)};
     unsigned ignored_reads_ = 0;
     std::size_t refused_ = 0;  // until review() has reported them
     std::list<std::shared_ptr<Job>> jobs_;
