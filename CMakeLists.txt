@@ -86,7 +86,7 @@ jetway_room(router/discovery cold jetway_router)
 jetway_room(protocols/enrollment cold jetway_envelope)
 jetway_room(sim hot jetway_config jetway_discovery jetway_streams FOLDERS ${sim_folders})
 target_link_libraries(jetway_sim PRIVATE jetway::client)
-set_source_files_properties(sim/world/program.cpp sim/world/topic_client.cpp sim/workloads/topic_load.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+jetway_separate_unit(jetway_sim library sim/world/program.cpp sim/world/topic_client.cpp)  # they run the C++ client
 jetway_room(faces/ingress cold jetway_config)
 jetway_room(runtime/io hot jetway_base library::libssl library::libcrypto library::libuv library::libcares Threads::Threads
   FOLDERS ${io_folders})

@@ -51,6 +51,16 @@ function(jetway_group_by_folder target)
   endforeach()
 endfunction()
 
+# Compiles the files that follow NAME together, but apart from the target's other sources.
+function(jetway_separate_unit target name)
+  if(NOT JETWAY_UNITY_BY_FOLDER)
+    set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
+    get_target_property(sources ${target} SOURCES)
+    set_source_files_properties(${sources} PROPERTIES UNITY_GROUP rest)
+  endif()
+  set_source_files_properties(${ARGN} PROPERTIES UNITY_GROUP ${name})
+endfunction()
+
 function(jetway_use_profile target profile)
   if(JETWAY_UNITY_BY_FOLDER)
     jetway_group_by_folder(${target})
