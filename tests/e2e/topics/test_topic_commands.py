@@ -166,4 +166,4 @@ class TopicCommands(TestCase):
         self.hub = self.mesh.start("hub")
         self.jetway("request", "rendered", "asked", "--timeout", "15s")
         self.await_text(subscriber, "video/door: asked")
-        self.assertEqual(subscriber.text().count("video/door"), 3)
+        self.assertEqual(subscriber.text().count("video/door: "), 3)
