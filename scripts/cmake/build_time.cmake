@@ -13,7 +13,7 @@ elseif(NOT CMAKE_CXX_COMPILER_LAUNCHER)
   # With the base directory, ccache makes all paths relative, so that other clones hit the cache.
   # Precompiled headers need the sloppiness. The depend mode would miss in another clone, because the source
   # of a unity build includes its files by their absolute paths.
-  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1
+  set(CMAKE_CXX_COMPILER_LAUNCHER env CCACHE_BASEDIR=${PROJECT_SOURCE_DIR} CCACHE_NOHASHDIR=1 CCACHE_PCH_EXTSUM=1
     CCACHE_SLOPPINESS=pch_defines,time_macros,include_file_mtime,include_file_ctime ${JETWAY_CCACHE})
   set(CMAKE_C_COMPILER_LAUNCHER ${CMAKE_CXX_COMPILER_LAUNCHER})
   add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,GNU>:-fpch-preprocess>
@@ -34,6 +34,10 @@ function(jetway_profile profile level)
   add_library(jetway_${profile} OBJECT EXCLUDE_FROM_ALL ${PROJECT_BINARY_DIR}/empty.cpp)
   target_link_libraries(jetway_${profile} PRIVATE jetway_flags nlohmann_json::nlohmann_json)
   target_compile_options(jetway_${profile} PRIVATE "${optimization}")
+  if(CMAKE_CXX_COMPILER_LAUNCHER MATCHES CCACHE_PCH_EXTSUM)
+    set_property(TARGET jetway_${profile} PROPERTY CXX_COMPILER_LAUNCHER
+      sh ${PROJECT_SOURCE_DIR}/scripts/cmake/with_checksum.sh ${CMAKE_CXX_COMPILER_LAUNCHER})
+  endif()
   set_target_properties(jetway_${profile} PROPERTIES OPTIMIZATION "${optimization}" UNITY_BUILD OFF)
   target_precompile_headers(jetway_${profile} PRIVATE
     <algorithm> <chrono> <deque> <functional> <map> <memory> <optional> <set> <span> <string> <unordered_map>
