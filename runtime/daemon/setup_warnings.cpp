@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 
 namespace jetway::daemon {
 
@@ -17,15 +18,18 @@ std::vector<std::string> excluded_instances(const router::Router& router) {
     std::vector<std::string> warnings;
     for (const std::string& name : names) {
         const envelope::Limits* limits = options.access.limits_of(options.machine);
+        std::string warning =
+            options.machine + " has an instance of " + name + " that gets no calls, because ";
         if (limits != nullptr && !limits->may_offer(name)) {
-            warnings.push_back(options.machine + " has an instance of " + name +
-                               " that gets no calls, because its token lacks `--offer " + name +
-                               "`: let it join with a token that has it, or remove the instance");
+            warning += "its token lacks `--offer " + name +
+                       "`: let it join with a token that has it, or remove the instance";
         } else if (!options.access.may_offer(name, options.machine)) {
-            warnings.push_back(options.machine + " has an instance of " + name +
-                               " that gets no calls, because the access rule doesn't list " +
-                               options.machine + " under `offer`: list it, or remove the instance");
+            warning += "the access rule doesn't list " + options.machine +
+                       " under `offer`: list it, or remove the instance";
+        } else {
+            continue;
         }
+        warnings.push_back(std::move(warning));
     }
     return warnings;
 }
