@@ -2,6 +2,7 @@
 
 import fnmatch
 import os
+import re
 import subprocess
 import unittest
 
@@ -83,7 +84,8 @@ class Choice(unittest.TestCase):
         return [job for part in parts for job in part.jobs()]
 
     def test_the_lists_name_only_jobs_that_exist(self):
-        known = names(self.jobs(Tier.CI))
+        programs = re.findall(r"^jetway_test\((\w+) ", (ROOT / "tests/CMakeLists.txt").read_text(), re.M)
+        known = [*names(self.jobs(Tier.CI)), *(f"release units: {program}" for program in programs)]
         self.assertEqual(
             [one for one in (*LEFT_TO_CI, *ALONE, *ALONE_IN_LONG_RUN) if not fnmatch.filter(known, one)], []
         )

@@ -26,9 +26,10 @@ LEFT_TO_CI = [
     *files("e2e/agents", "fleet_churn"),
     *files("e2e/configuration", "durability"),
     *files("e2e/jobs", "map_mishaps operations operations_faults"),
-    *files("e2e/membership", "slow_issuer standby_faults"),
+    *files("e2e/membership", "advice slow_issuer standby_faults"),
+    *files("e2e/messages", "guarantees older_senders"),
     *files("e2e/names", "dns_messages"),
-    *files("e2e/topics", "topic_restarts"),
+    *files("e2e/topics", "topic_access topic_restarts"),
     *files("ninep", "replicas"),
     *files("programs", "http_rules ingress pipeline programs resolvers restarts sites web_page"),
     *files("faults", "agent_stops bad_wire crowd direct_nat discovery farm_outages outages"),
@@ -36,6 +37,7 @@ LEFT_TO_CI = [
     "conformance of blocking Python, *",
     "clients/js/test/package.test.js",
     "conformance of *, mock router",
+    "release units: sim",
     "simulator, 200 seeds",
 ]
 
