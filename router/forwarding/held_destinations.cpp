@@ -75,7 +75,7 @@ HeldDestinations::Keeping HeldDestinations::keep(Transit& transit, base::Instant
     const std::uint32_t most = service != nullptr ? service->policy->breaker.pending : 0;
     const Connection* from = connections_.find(transit.from);
     const bool is_paused_late = from != nullptr && from->forwarding.backlog.is_reported;
-    // What a neighbour has handed to its link can't be called back, however late it hears of the hold.
+    // A neighbour can't call back the envelopes that it has sent before it hears of the hold.
     const std::size_t in_flight_max = from != nullptr && from->neighbour != 0
                                           ? std::min(options_.unacknowledged, 3 * options_.queue)
                                           : (is_paused_late ? options_.queue : 0);
