@@ -2,7 +2,7 @@
 #
 #     cmake -S clients/cpp -B build && cmake --build build && cmake --install build
 cmake_minimum_required(VERSION 3.14)
-project(jetway-client VERSION 0.5.0 LANGUAGES CXX)
+project(jetway-client VERSION 0.6.0 LANGUAGES CXX)
 
 option(JETWAY_CLIENT_EXAMPLES "build the examples" ON)
 option(JETWAY_CLIENT_TESTS "build the client's tests, which need doctest" OFF)

@@ -10,4 +10,4 @@ export { Extension, Timestamp } from "./extensions.js";
 export { frame, frames, Jetway, VERSION } from "./legacy.js";
 
 /** The release of this library. */
-export const version: string = "0.5.0";
+export const version: string = "0.6.0";
