@@ -23,6 +23,7 @@ from .pubsub import Subscription
 from .records import FLUSH
 from .shutdown import CLOSE_TIMEOUT, Latch, Shutdown, run_on_loop
 from .subscriber import Subscriber
+from .tasks import start_task
 
 Handler = Callable[[Envelope], Any]
 Headers = Dict[str, str]
@@ -177,7 +178,7 @@ class Client:
                 engine.loop.call_soon(engine.proceed)
             return
         if engine.last_flush is None:
-            engine.last_flush = engine.loop.create_task(pubsub.flush_when_cancelled(engine, self.timeout))
+            engine.last_flush = start_task(engine.loop, pubsub.flush_when_cancelled(engine, self.timeout))
         await pubsub.call_on_loop(
             engine, lambda _, waiter: topics.publish(name, message, now, now + self.timeout, waiter))
         await asyncio.sleep(0)  # a task that only publishes must not keep the client from reading

@@ -28,6 +28,7 @@ from .messages import cancellation_of, error_fields, explain, trace_of
 from .protocol import Call, Cancelled, Connected, Core, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem
 from .records import OF_TOPICS, Service, is_one_way
 from .subscriber import Subscriber
+from .tasks import start_task, with_timeout
 
 logger = logging.getLogger("jetway")
 
@@ -139,7 +140,7 @@ class Engine:
 
     def start(self, job: Job, running: Optional[asyncio.Future[Tuple[Any, Any]]] = None) -> None:
         """With `running`, a thread has begun the handler already."""
-        self._tasks[job] = self.loop.create_task(self._handle(job, running))
+        self._tasks[job] = start_task(self.loop, self._handle(job, running))
         self._latest = job.service
         if self._beat is None:
             self._beat = self.loop.call_later(BEAT, self._check_beat)
@@ -191,7 +192,7 @@ class Engine:
 
     def _connect(self) -> None:
         if not (self._is_ending or self.is_inherited):
-            self._connecting = self.loop.create_task(self._keep_connected())
+            self._connecting = start_task(self.loop, self._keep_connected())
             self._connecting.add_done_callback(self._connect_when_lost)
 
     def _connect_when_lost(self, _: object) -> None:
@@ -243,8 +244,8 @@ class Engine:
         context = (self._tls or tls_of_environment()) if router.tls else None
         usual_name = None if self._tls else os.environ.get("JETWAY_TLS_NAME")
         name = (self._tls_name or usual_name or router.host) if router.tls else None
-        await asyncio.wait_for(self.loop.create_connection(lambda: stream, router.host, router.port, ssl=context,
-                                                           server_hostname=name), DIALLING)
+        await with_timeout(self.loop.create_connection(lambda: stream, router.host, router.port, ssl=context,
+                                                       server_hostname=name), DIALLING)
 
     def channel(self, hello: Dict[str, Any], broken_code: str, kind: type[Channel] = Channel) -> Channel:
         """A further connection, for a streamed call. It ends with the client."""
@@ -450,7 +451,7 @@ class Engine:
             return
         self._callbacks.append([function, argument, 1])
         if self._calling_back is None or self._calling_back.done():
-            self._calling_back = self.loop.create_task(self._call_all_back())
+            self._calling_back = start_task(self.loop, self._call_all_back())
 
     async def _call_all_back(self) -> None:
         while self._callbacks:

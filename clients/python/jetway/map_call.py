@@ -18,6 +18,7 @@ from .map_resume import Resumer, is_outage
 from .map_rule import WORKERS_MAX, Ending, History, MapRule
 from .map_turns import LARGE_ITEM, Turns
 from .messages import JetwayError, _error
+from .tasks import start_task
 
 WINDOW_BYTES = 512 << 20
 DEPTH_MAX = 512
@@ -124,7 +125,7 @@ class Call:
 
     async def _exchange(self) -> JetwayError | None:
         """Returns why the stream has broken."""
-        sending = self._owner.engine.loop.create_task(self._send())
+        sending = start_task(self._owner.engine.loop, self._send())
         try:
             while (message := await self._channel.receive()) is not None:
                 self._hear(message)

@@ -12,6 +12,7 @@ from .engine import Engine
 from .items import ItemChannel
 from .map_rule import machine_of
 from .messages import MAP_HEADER, JetwayError
+from .tasks import start_task
 
 RESUME_HEADER = "jetway:resume"
 RESUME_PAUSE = 0.5
@@ -42,7 +43,7 @@ class Resumer:
     async def resume(self, broken: ItemChannel, key: str, offset: int) -> Resumed | None:
         """Returns None if the item is lost."""
         since, until = self._now(), inf
-        trying = self._engine.loop.create_task(self._keep_trying(broken.worker, key, offset))
+        trying = start_task(self._engine.loop, self._keep_trying(broken.worker, key, offset))
         try:
             while not (await asyncio.wait([trying], timeout=0.1))[0]:
                 self.look_at_clock()

@@ -19,6 +19,7 @@ from .items import ERROR, Encoder, Item, ItemChannel, SilentPeerError, decode, s
 from .map_rule import FAILURES_IN_ROW_MAX
 from .messages import MAP_HEADER, Envelope, ItemKey, JetwayError, Reply, cancellation_of, error_fields
 from .protocol import Job
+from .tasks import start_task
 
 FLUSH_INTERVAL = 0.02  # results don't wait longer for those after them
 WORK_TIME_MAX = 15.0  # then a call gives its backlog back, and idle workers and other callers get their turn
@@ -52,7 +53,7 @@ class _Memory:
                 channel.close()
                 del self._parked[channel]
 
-        self._parked[channel] = asyncio.create_task(end())
+        self._parked[channel] = start_task(asyncio.get_running_loop(), end())
         for oldest in list(self._parked)[:-count_max]:
             oldest.close()
 

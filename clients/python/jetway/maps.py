@@ -22,6 +22,7 @@ from .map_call import WINDOW_BYTES, Call, Caller, Outcome, Task
 from .map_resume import Resumer
 from .map_rule import MapRule
 from .messages import MAP_HEADER, JetwayError, as_sent
+from .tasks import start_task
 
 WINDOW = 4096
 CALLS_MAX = 512
@@ -93,7 +94,7 @@ class _Dispatcher(Caller):
         spare = 2 + min(len(self._joins), len(self.calls)) - sum(not call.sent for call in self.awaiting_turn)
         wanted = min(needed, max(spare, 0), CALLS_MAX - len(self.calls) - self._held)
         while self._error is None and len(self._asking) - len(self.calls) - self._held < wanted:
-            self._asking.add(task := self.engine.loop.create_task(self._ask(wanted)))
+            self._asking.add(task := start_task(self.engine.loop, self._ask(wanted)))
             task.add_done_callback(self._on_ended)
 
     def _review(self) -> None:
@@ -278,7 +279,7 @@ async def run(engine: Engine, window: Window, *options: Any) -> AsyncGenerator[A
             if not hasattr(window.source, "__anext__"):
                 window.pull(wanted)
             elif wanted > 0 and window.has_room and (reading is None or reading.done()):
-                reading = engine.loop.create_task(read(wanted))
+                reading = start_task(engine.loop, read(wanted))
             if not window.is_open:
                 await dispatcher.finish()
                 return

@@ -14,6 +14,7 @@ from .engine import Engine
 from .messages import MAP_HEADER, Envelope, JetwayError, Reply, as_sent, cancellation_of, not_run
 from .records import Call
 from .restart import REDIAL_PAUSE
+from .tasks import start_task, with_timeout
 
 FILE_READ_SIZE = 256 << 10
 JOIN_TIMEOUT = 30.0  # for the handler's connection to its caller
@@ -109,7 +110,7 @@ async def open_channel(
             raise not_run(JetwayError("closed", "the client was closed"))
         channel = engine.channel(hello, broken_code, kind)
         try:
-            await asyncio.wait_for(dial(channel), max(0.0, deadline - engine.loop.time()))
+            await with_timeout(dial(channel), max(0.0, deadline - engine.loop.time()))
             return channel
         except BaseException as error:
             channel.close()
@@ -197,7 +198,7 @@ async def call(
         except Exception as error:  # the handler must not take this for the end
             channel.close(error)  # type: ignore[arg-type]
 
-    sending = engine.loop.create_task(send_parts())
+    sending = start_task(engine.loop, send_parts())
     try:
         while True:
             try:
@@ -230,7 +231,7 @@ def call_from_thread(loop: asyncio.AbstractEventLoop, begin: Callable[[], Any]) 
 
     def close() -> None:
         if parts is not None and reading is not None and not reading.cancel():
-            closing.add(task := loop.create_task(parts.aclose()))
+            closing.add(task := start_task(loop, parts.aclose()))
             task.add_done_callback(closing.discard)
 
     try:
