@@ -11,6 +11,7 @@ import functools
 import os
 import ssl
 import threading
+import time
 from collections import deque
 from types import TracebackType
 from typing import Any, Callable, Deque, Dict, Generator, Iterable, Iterator, List, Optional, Sequence, Tuple, Type
@@ -144,7 +145,7 @@ class Client:
         headers = trace.outgoing(headers)
 
         def begin(engine: Engine, waiter: Any) -> Call:
-            now = engine.loop.time()
+            now = time.monotonic()
             return engine.core.send(destination, data, reply_to, id, headers, now, now + seconds, waiter)
         self._call_directly(SEND, {"destination": destination, **({"replyTo": reply_to} if reply_to else {}),
                                    **({} if id is None else {"id": id})}, data, headers, seconds, begin)
@@ -158,7 +159,7 @@ class Client:
         """
         batch = pack_batch(destination, items, checked_headers(trace.outgoing(headers) or {}))
         seconds = self._client.timeout if timeout is None else timeout
-        self._call(lambda engine, waiter: engine.core.send_many(batch, engine.loop.time() + seconds, waiter))
+        self._call(lambda engine, waiter: engine.core.send_many(batch, time.monotonic() + seconds, waiter))
 
     def publish(self, topic: str, data: Any = None) -> None:
         """Publishes a message, such as one of the topic `temp/hall`. It never waits for subscribers, and needs none.
@@ -168,19 +169,19 @@ class Client:
         """
         name, message = checked_name(topic), publication_of(topic, data)
         engine = self._client._engine
-        if engine is not None and (batch := engine.core.topics.outbox.batch).try_add(name, message, engine.loop.time()):
+        if engine is not None and (batch := engine.core.topics.outbox.batch).try_add(name, message, time.monotonic()):
             if not batch.is_announced:
                 batch.is_announced = True
                 self._schedule(engine.proceed)
             return
 
         def begin(engine: Engine, waiter: Any) -> Call:
-            now = engine.loop.time()
+            now = time.monotonic()
             return engine.core.topics.publish(name, message, now, now + self._client.timeout, waiter)
         _flush_at_exit_of(os.getpid())
         self._call(begin)
         if engine is not None:
-            batch.renew(engine.loop.time())
+            batch.renew(time.monotonic())
 
     def flush(self, timeout: Optional[float] = None) -> None:
         """Waits until the router has handled all that was published."""
@@ -241,7 +242,7 @@ class Client:
         headers = trace.outgoing(headers)
 
         def begin(engine: Engine, waiter: Any) -> Call:
-            now = engine.loop.time()
+            now = time.monotonic()
             return engine.core.request(destination, data, headers, now, now + seconds, waiter, gather)
         if gather:
             return self._call(begin)

@@ -6,6 +6,7 @@ import asyncio
 import functools
 import os
 import ssl
+import time
 import weakref
 from types import TracebackType
 from typing import Any, AsyncGenerator, AsyncIterable, Callable, Dict, Iterable, List, Optional, Sequence, Type, TypeVar
@@ -88,7 +89,7 @@ class Client:
         """Asks, and returns the answer. Raises JetwayError if there is none."""
         engine = self.engine()
         waiter = engine.loop.create_future()
-        now = engine.loop.time()
+        now = time.monotonic()
         call = engine.core.request(destination, data, trace.outgoing(headers), now,
                                    now + (self.timeout if timeout is None else timeout), waiter)
         answer: Envelope = await self._end(call, waiter)
@@ -129,7 +130,7 @@ class Client:
         """
         engine = self.engine()
         waiter = engine.loop.create_future()
-        now = engine.loop.time()
+        now = time.monotonic()
         call = engine.core.request(destination, data, trace.outgoing(headers), now,
                                    now + (self.timeout if timeout is None else timeout), waiter, gather=True)
         answers: List[Envelope] = await self._end(call, waiter)
@@ -143,7 +144,7 @@ class Client:
         """
         engine = self.engine()
         waiter = engine.loop.create_future()
-        now = engine.loop.time()
+        now = time.monotonic()
         call = engine.core.send(destination, data, reply_to, id, trace.outgoing(headers), now,
                                 now + (self.timeout if timeout is None else timeout), waiter)
         await self._end(call, waiter)
@@ -158,7 +159,7 @@ class Client:
         batch = pack_batch(destination, items, checked_headers(trace.outgoing(headers) or {}))
         engine = self.engine()
         waiter = engine.loop.create_future()
-        deadline = engine.loop.time() + (self.timeout if timeout is None else timeout)
+        deadline = time.monotonic() + (self.timeout if timeout is None else timeout)
         await self._end(engine.core.send_many(batch, deadline, waiter), waiter)
         await asyncio.sleep(0)  # a task that only sends must not keep the client from reading a HOLD
 
@@ -170,7 +171,7 @@ class Client:
         """
         name, message = checked_name(topic), publication_of(topic, data)
         engine = self.engine()
-        topics, now = engine.core.topics, engine.loop.time()
+        topics, now = engine.core.topics, time.monotonic()
         batch = topics.outbox.batch
         if batch.try_add(name, message, now):
             if not batch.is_announced:
@@ -182,7 +183,7 @@ class Client:
         await pubsub.call_on_loop(
             engine, lambda _, waiter: topics.publish(name, message, now, now + self.timeout, waiter))
         await asyncio.sleep(0)  # a task that only publishes must not keep the client from reading
-        batch.renew(engine.loop.time())
+        batch.renew(time.monotonic())
 
     async def flush(self, timeout: Optional[float] = None) -> None:
         """Waits until the router has handled all that was published."""
@@ -197,7 +198,7 @@ class Client:
         """
         subscriber, engine = Subscriber(filter, latest, direct, ahead), self.engine()
         engine.proceed()  # earlier messages go first
-        engine.core.topics.subscribe(subscriber, engine.loop.time())
+        engine.core.topics.subscribe(subscriber, time.monotonic())
         engine.proceed()
         return Subscription(subscriber, engine, self.timeout)
 

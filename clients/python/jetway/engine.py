@@ -13,6 +13,7 @@ import select
 import socket
 import ssl
 import threading
+import time
 import traceback
 import weakref
 from collections import deque
@@ -35,6 +36,7 @@ logger = logging.getLogger("jetway")
 DIALLING = 5.0          # seconds for a connection over a network
 BEAT = 0.5              # seconds between two looks whether the loop still turns
 BLOCKED = 1.0           # seconds without a turn that are logged
+TIMER_SLACK = 0.002     # seconds that a timer can be early: uvloop rounds its clock and its delays
 MOST_WRITES = 64        # without a turn of the loop: a task that only sends must not keep the client from reading
 MOST_CALLBACKS = 1000   # that wait for on_connect or on_error
 LAST_CALLBACKS = 1.0    # seconds that on_error has for what is lost at the end
@@ -49,6 +51,7 @@ class Engine:
     """Keeps one client connected, and calls its handlers.
 
     All its methods belong to the thread of the loop. It lives until `ended` is done.
+    All times are by time.monotonic(), as in other threads. A loop's own clock may be another one, and coarser.
     """
 
     def __init__(self, router: Optional[Address], token: str, tls: Optional[ssl.SSLContext], tls_name: Optional[str],
@@ -80,6 +83,7 @@ class Engine:
         self._corked = False            # something was written in this turn of the loop: the rest goes together
         self._writes = 0
         self._timer: Optional[asyncio.TimerHandle] = None
+        self._timer_due = self._beat_due = 0.0  # not all of uvloop's timers have when()
         self._has_finished_job = False  # since the last proceed()
         self._is_ending = False
         self.is_inherited = False       # this is the copy in a forked child
@@ -125,12 +129,12 @@ class Engine:
                 else:
                     self._heed(event)
         due = core.due
-        if due is not None and not self._is_ending and (self._timer is None or due < self._timer.when()):
+        if due is not None and not self._is_ending and (self._timer is None or due < self._timer_due):
             if self._timer is not None:
                 self._timer.cancel()
-            self._timer = self.loop.call_at(due, self._tick)
+            self._timer, self._timer_due = self.loop.call_later(due - time.monotonic(), self._tick), due
         stream = self._stream
-        if stream is not None and core.reads(self.loop.time()) is stream.paused:
+        if stream is not None and core.reads(time.monotonic()) is stream.paused:
             stream.paused = not stream.paused
             (stream.transport.pause_reading if stream.paused else stream.transport.resume_reading)()
         if core.closed and not self._is_ending:
@@ -143,14 +147,14 @@ class Engine:
         self._tasks[job] = start_task(self.loop, self._handle(job, running))
         self._latest = job.service
         if self._beat is None:
-            self._beat = self.loop.call_later(BEAT, self._check_beat)
+            self._start_beat()
 
     def write_rest(self, data: bytes) -> None:
         """Finishes a frame that a borrower has begun."""
         assert self._stream is not None
         self._stream.transport.write(data)
         if not self._stream.stalled and not self._stream.transport.is_closing():
-            self.core.written(self.loop.time())
+            self.core.written(time.monotonic())
 
     def take_back(self) -> None:
         if self.lending is not None:
@@ -165,7 +169,7 @@ class Engine:
     def _tick(self) -> None:
         self._timer = None
         self.take_back()
-        self.core.tick(self.loop.time())
+        self.core.tick(time.monotonic())
         self.proceed()
 
     def _heed(self, event: Any) -> None:
@@ -265,7 +269,7 @@ class Engine:
 
     def opened(self, stream: _Stream) -> None:
         self._stream = stream
-        self.core.connected(self.loop.time())
+        self.core.connected(time.monotonic())
         self.proceed()
 
     def lose(self, stream: Optional[_Stream], reason: str, unsent: bool = False) -> None:
@@ -279,14 +283,14 @@ class Engine:
             stream.transport.abort()
         if not self.core.address:
             reason = f"can't connect to {self._where}: {reason}"
-        self._pause.set_result(self.core.lost(reason, self.loop.time(), unsent))
+        self._pause.set_result(self.core.lost(reason, time.monotonic(), unsent))
         self.proceed()
 
     def _write(self) -> None:
         stream = self._stream
         if self._corked or stream is None or stream.stalled:
             return
-        now = self.loop.time()
+        now = time.monotonic()
         data = self.core.take(now)
         if not data:
             return
@@ -351,7 +355,7 @@ class Engine:
             entry["capabilities"] = list(capabilities)
         if own := own_values(weight, capabilities):
             entry["own"] = own
-        deadline = float("inf") if timeout is None else self.loop.time() + timeout
+        deadline = float("inf") if timeout is None else time.monotonic() + timeout
         function = _Function.of(handler)._replace(interrupt=interrupt, tracebacks=tracebacks)
         return self.core.serve(name, function, entry, concurrency, deadline, waiter)
 
@@ -369,7 +373,7 @@ class Engine:
                 if cancellation:
                     raise JetwayError("cancelled", "it has not started")
                 if cancellation.deadline is not None:
-                    timer = self.loop.call_at(cancellation.deadline, self._interrupt, job)
+                    timer = self.loop.call_later(cancellation.deadline - time.monotonic(), self._interrupt, job)
             result = await self._run(function, envelope, running)
             if isinstance(result, (GeneratorType, AsyncGeneratorType)):
                 raise JetwayError("unsupported", f"{job.service.name} answers in parts: use a streamed call")
@@ -382,7 +386,7 @@ class Engine:
             if timer is not None:
                 timer.cancel()
             self._job_channels.pop(self._tasks.pop(job), None)
-            self.core.finish(job, self.loop.time(), result, problem)
+            self.core.finish(job, time.monotonic(), result, problem)
             self._has_finished_job = True
             self.proceed()
 
@@ -399,7 +403,7 @@ class Engine:
         is_given_up = job not in job.service.running or self.is_inherited
         if isinstance(error, asyncio.CancelledError) and cancellation_of(job.envelope) and not is_given_up:
             deadline = cancellation_of(job.envelope).deadline
-            is_late = deadline is not None and self.loop.time() >= deadline - 0.001
+            is_late = deadline is not None and time.monotonic() >= deadline - TIMER_SLACK
             return JetwayError("timeout" if is_late else "cancelled", "the handler was interrupted")
         name = type(error).__name__
         if not is_given_up:
@@ -424,9 +428,12 @@ class Engine:
         if task not in self._in_threads:
             task.cancel()
 
+    def _start_beat(self) -> None:
+        self._beat, self._beat_due = self.loop.call_later(BEAT, self._check_beat), time.monotonic() + BEAT
+
     def _check_beat(self) -> None:
         assert self._beat is not None and self._latest is not None
-        late = self.loop.time() - self._beat.when()
+        late = time.monotonic() - self._beat_due
         if late >= BLOCKED:
             advice = ("write it as a plain `def`, and it gets a thread" if self._latest.handler.on_loop else
                       "it called something that keeps Python's lock: do that in another process")
@@ -434,9 +441,11 @@ class Engine:
                       f"router. If that was the handler of {self._latest.name}: {advice}")
         for job in [job for job, task in self._tasks.items() if task.done()]:  # cancelled before its first step
             del self._tasks[job]
-            self.core.finish(job, self.loop.time(), None, JetwayError("failed", "CancelledError"))
+            self.core.finish(job, time.monotonic(), None, JetwayError("failed", "CancelledError"))
             self.proceed()
-        self._beat = self.loop.call_later(BEAT, self._check_beat) if self._tasks else None
+        self._beat = None
+        if self._tasks:
+            self._start_beat()
 
     def _call_back(self, function: Optional[_Function], argument: Any) -> None:
         """Calls on_connect or on_error. These calls wait for each other, and keep their order."""
@@ -538,7 +547,7 @@ class Lending:
         self._timer.cancel()
         self._transport.resume_reading()
         self._chances_left = self._backoff = 1 if lease.uses >= USES_MIN else min(2 * self._backoff, BACKOFF_MAX)
-        engine, now = self._engine, self._engine.loop.time()
+        engine, now = self._engine, time.monotonic()
         for envelope in lease.written():
             engine.core.session.keep(envelope)
         if self._service is not None:
@@ -598,7 +607,7 @@ class _Stream(asyncio.BufferedProtocol):
 
     def buffer_updated(self, count: int) -> None:
         engine = self._engine
-        engine.core.received(bytes(self._buffer[:count]), engine.loop.time())
+        engine.core.received(bytes(self._buffer[:count]), time.monotonic())
         engine.proceed()
 
     def read_rest(self) -> None:
@@ -613,14 +622,14 @@ class _Stream(asyncio.BufferedProtocol):
             for _ in range(MOST_LAST_READS):
                 if not (data := os.read(connection.fileno(), len(self._buffer))):
                     break
-                core.received(data, self._engine.loop.time())
+                core.received(data, time.monotonic())
 
     def pause_writing(self) -> None:
         self.stalled = True
 
     def resume_writing(self) -> None:
         self.stalled = False
-        self._engine.core.written(self._engine.loop.time())
+        self._engine.core.written(time.monotonic())
         self._engine.proceed()
 
     def eof_received(self) -> None:
@@ -718,19 +727,18 @@ class _Log:
         self._missed: Dict[str, Tuple[int, str, int]] = {}  # the level and the text of the latest one, and a count
 
     def __call__(self, level: int, kind: str, text: str, error: Optional[BaseException] = None) -> None:
-        loop = asyncio.get_running_loop()
-        if kind in self._missed or loop.time() < self._logged_at.get(kind, float("-inf")) + 1:
+        if kind in self._missed or time.monotonic() < self._logged_at.get(kind, float("-inf")) + 1:
             if not self._missed:
-                loop.call_later(1, self.flush)
+                asyncio.get_running_loop().call_later(1, self.flush)
             self._missed[kind] = level, text, self._missed.get(kind, (0, "", 0))[2] + 1
             return
         if len(self._logged_at) > 1000:
             self._logged_at.clear()
-        self._logged_at[kind] = loop.time()
+        self._logged_at[kind] = time.monotonic()
         logger.log(level, "%s", text, exc_info=error)
 
     def flush(self) -> None:
         missed, self._missed = self._missed, {}
         for kind, (level, text, count) in missed.items():
-            self._logged_at[kind] = asyncio.get_running_loop().time()
+            self._logged_at[kind] = time.monotonic()
             logger.log(level, "%s%s", text, f" ({count - 1} more like this were not logged)" if count > 1 else "")

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import heapq
 import os
+import time
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -75,7 +76,7 @@ class Caller:
 
 class Call:
     def __init__(self, owner: Caller, channel: ItemChannel) -> None:
-        self._owner, self._channel, self._now = owner, channel, owner.engine.loop.time
+        self._owner, self._channel, self._now = owner, channel, time.monotonic
         self._began, self._worker = self._now(), channel.worker
         self._host = self._key = ""
         self._is_command = self._has_acks = self._is_idle = self._has_started = False

@@ -30,7 +30,7 @@ class Resumer:
     """While no worker is heard, this machine may be the one that is offline, and giving up would gain nothing."""
 
     def __init__(self, engine: Engine, service: str, timeout: float | None) -> None:
-        self._engine, self._service, self._now = engine, service, engine.loop.time
+        self._engine, self._service, self._now = engine, service, time.monotonic
         self._timeout = inf if timeout is None else timeout
         self.heard_at = self._woken_at = -inf
         self._wall_clock = time.time()

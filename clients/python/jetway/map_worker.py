@@ -70,7 +70,7 @@ async def answer(engine: Engine, job: Job, run: Any, error_of: Callable[[BaseExc
         envelope._parts = ()  # without `begun`, a caller of 0.4.0 would ignore the error
         raise JetwayError("cancelled", "an earlier call of this map has brought no item")
     cancellation_of(envelope).deadline = None  # it was for the beginning
-    deadline = engine.loop.time() + streams.JOIN_TIMEOUT
+    deadline = time.monotonic() + streams.JOIN_TIMEOUT
     channel = await streams.open_channel(engine, {"connect": envelope._ticket}, "cancelled", deadline, ItemChannel)
     assert isinstance(channel, ItemChannel)
     envelope._parts = ()
@@ -117,8 +117,8 @@ class _Items:
         self.failure: JetwayError | None = JetwayError("cancelled", "no item has come")
 
     def _renew(self) -> None:
-        if self._engine.loop.time() >= self._renewed_at + RENEW_INTERVAL_MIN:
-            self._renewed_at = self._engine.loop.time()
+        if time.monotonic() >= self._renewed_at + RENEW_INTERVAL_MIN:
+            self._renewed_at = time.monotonic()
             self._engine.core.renew(self._job)
             self._engine.proceed()
 

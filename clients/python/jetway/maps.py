@@ -54,7 +54,7 @@ class _Dispatcher(Caller):
         self._misplaced = 0  # calls whose item may need another worker
         self._is_interrupted = False
         self._error: BaseException | None = None
-        self._served_at, self._has_said_waiting = engine.loop.time(), False
+        self._served_at, self._has_said_waiting = time.monotonic(), False
         self._timer = engine.loop.call_later(REVIEW_INTERVAL, self._review)
 
     async def exchange(self, tasks: list[Task], known_left: int | None, freed_bytes: int,
@@ -62,7 +62,7 @@ class _Dispatcher(Caller):
         """Returns outcomes, and how many more tasks it wants."""
         self.known_left = known_left
         if not self.has_work:
-            self._served_at = self.engine.loop.time()
+            self._served_at = time.monotonic()
         self.result_bytes -= freed_bytes
         for task in tasks:
             heapq.heappush(self.queue, (task.index, task))
@@ -88,7 +88,7 @@ class _Dispatcher(Caller):
         """As many calls wait as have begun in the last second, so another caller's job soon has its turn."""
         for call in self.calls:
             call.wake.set()
-        while self._joins and self._joins[0] < self.engine.loop.time() - 1:
+        while self._joins and self._joins[0] < time.monotonic() - 1:
             self._joins.popleft()
         needed = (len(self.queue) if self.has_work else 0) + self._misplaced
         spare = 2 + min(len(self._joins), len(self.calls)) - sum(not call.sent for call in self.awaiting_turn)
@@ -105,7 +105,7 @@ class _Dispatcher(Caller):
             self._timer = self.engine.loop.call_later(REVIEW_INTERVAL, self._review)
 
     def _is_unserved_for(self, seconds: float) -> bool:
-        return self.has_work and not self.calls and self.engine.loop.time() >= self._served_at + seconds
+        return self.has_work and not self.calls and time.monotonic() >= self._served_at + seconds
 
     def close(self) -> None:
         self._timer.cancel()
@@ -135,8 +135,8 @@ class _Dispatcher(Caller):
     async def _ask(self, waiting: int) -> None:
         engine, loop = self.engine, self.engine.loop
         headers = {**self._headers, MAP_HEADER: str(max(0, len(self.queue) + (self.known_left or 0) - waiting))}
-        deadline = loop.time() + min(QUEUE_TIMEOUT, QUEUE_TIMEOUT if self._timeout is None else self._timeout)
-        reminder = loop.call_at(max(self._served_at + 3, loop.time()), self._say_waiting)
+        deadline = time.monotonic() + min(QUEUE_TIMEOUT, QUEUE_TIMEOUT if self._timeout is None else self._timeout)
+        reminder = loop.call_later(max(0.0, self._served_at + 3 - time.monotonic()), self._say_waiting)
         try:
             channel, request = await streams.begin_call(engine, self._destination, None, headers, deadline, ItemChannel)
             assert isinstance(channel, ItemChannel)
@@ -153,13 +153,13 @@ class _Dispatcher(Caller):
             await self._hold(channel)
             return
         self.calls.add(call := Call(self, channel))
-        self._joins.append(loop.time())
+        self._joins.append(time.monotonic())
         self.proceed()
         try:
             await call.run()
         finally:
             self.calls.remove(call)
-            self._served_at = max(self._served_at, self.resumer.heard_at) if call.is_resuming else loop.time()
+            self._served_at = max(self._served_at, self.resumer.heard_at) if call.is_resuming else time.monotonic()
             if call.needs_cancel:
                 engine.take_back()
                 engine.core.cancel_handler(request)

@@ -20,13 +20,12 @@ Begin = Callable[[Engine, Any], Call]
 
 
 def syncing(kind: str, timeout: float) -> Begin:
-    return lambda engine, waiter: engine.core.topics.sync(kind, engine.loop.time() + timeout, waiter)
+    return lambda engine, waiter: engine.core.topics.sync(kind, time.monotonic() + timeout, waiter)
 
 
 def _reading(subscriber: Subscriber, timeout: float | None) -> Begin:
     deadline = math.inf if timeout is None else time.monotonic() + timeout
-    return lambda engine, waiter: engine.core.topics.read(
-        subscriber, engine.loop.time() + deadline - time.monotonic(), waiter)
+    return lambda engine, waiter: engine.core.topics.read(subscriber, deadline, waiter)
 
 
 async def call_on_loop(engine: Engine, begin: Begin) -> None:
@@ -133,7 +132,7 @@ class BlockingSubscription:
 
         def begin(engine: Engine, waiter: Any) -> Call:
             self._engine = engine
-            engine.core.topics.subscribe(subscriber, engine.loop.time())
+            engine.core.topics.subscribe(subscriber, time.monotonic())
             return syncing(SUBSCRIBE, timeout)(engine, waiter)
         try:
             call(begin)

@@ -88,20 +88,20 @@ class Shutdown:
             if self._signal_timeout <= DEBOUNCE_TIME:
                 self.log_jobs(engine)
         elif engine is not None:
-            engine.core.hurry(engine.loop.time())
+            engine.core.hurry(time.monotonic())
             engine.proceed()
 
     def log_jobs(self, engine: Engine | None) -> None:
         """The log offers a second signal, so call this when one would count."""
         if engine is not None and self._signals and not self._is_logged:
             self._is_logged = True
-            engine.core.shut_down(engine.loop.time(), self._signal_timeout)
+            engine.core.shut_down(time.monotonic(), self._signal_timeout)
             engine.proceed()
 
     def _begin(self, engine: Engine | None, timeout: float) -> None:
         self.has_begun.set()
         if engine is not None:
-            engine.core.close(engine.loop.time(), timeout)
+            engine.core.close(time.monotonic(), timeout)
             engine.proceed()
 
 
@@ -114,7 +114,7 @@ async def run_on_loop(engine: Engine, stop: Callable[[], None], shutdown: Shutdo
             while not engine.ended.done():
                 await asyncio.wait([engine.ended], timeout=stop_signals.poll() or DEBOUNCE_TIME)
                 if shutdown.has_begun and not engine.core.closed:  # the other clients may be done now
-                    engine.core.tick(engine.loop.time())
+                    engine.core.tick(time.monotonic())
                     engine.proceed()
         finally:
             _in_run.remove(engine)

@@ -6,6 +6,7 @@ import asyncio
 import concurrent.futures
 import contextlib
 import inspect
+import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterator
 from typing import Any
 
@@ -110,7 +111,7 @@ async def open_channel(
             raise not_run(JetwayError("closed", "the client was closed"))
         channel = engine.channel(hello, broken_code, kind)
         try:
-            await with_timeout(dial(channel), max(0.0, deadline - engine.loop.time()))
+            await with_timeout(dial(channel), max(0.0, deadline - time.monotonic()))
             return channel
         except BaseException as error:
             channel.close()
@@ -120,7 +121,7 @@ async def open_channel(
             if not (is_turned_away or isinstance(error, (OSError, ValueError, asyncio.TimeoutError))):
                 raise
             may_return = is_turned_away or isinstance(error, (ConnectionError, FileNotFoundError))
-            if not may_return or engine.loop.time() + REDIAL_PAUSE >= deadline:
+            if not may_return or time.monotonic() + REDIAL_PAUSE >= deadline:
                 why = str(error) or "timeout"
                 raise not_run(JetwayError("no-router", f"no connection for the streamed call: {why}")) from None
         await asyncio.sleep(REDIAL_PAUSE)
@@ -147,10 +148,10 @@ async def _join(
     answer = loop.create_future()
     answer.add_done_callback(on_answer)
     engine.take_back()
-    request = core.request(destination, data, headers, loop.time(), deadline, answer, ticket=channel.router["address"])
+    request = core.request(destination, data, headers, time.monotonic(), deadline, answer, ticket=channel.router["address"])
     engine.proceed()
     late = JetwayError("timeout", f"no handler of {destination} began in time")
-    timer = loop.call_at(deadline + 1, channel.close, late)  # in case that the answer is no error
+    timer = loop.call_later(deadline + 1 - time.monotonic(), channel.close, late)  # in case that the answer is no error
     try:
         await channel.until(lambda: channel.is_joined)
     except BaseException as error:
@@ -188,7 +189,7 @@ async def call(
     engine: Engine, destination: str, data: Any, parts: Any, headers: dict[str, str] | None, timeout: float
 ) -> AsyncGenerator[Any, None]:
     """Yields the parts of the answer. Closing it early cancels the call."""
-    channel, request = await begin_call(engine, destination, data, headers, engine.loop.time() + timeout)
+    channel, request = await begin_call(engine, destination, data, headers, time.monotonic() + timeout)
 
     async def send_parts() -> None:
         try:
@@ -253,7 +254,7 @@ async def answer(
 ) -> None:
     """Runs a handler for a streamed call. Raises the JetwayError that the request must be answered with."""
     cancellation_of(envelope).deadline = None  # it was for the beginning
-    deadline = engine.loop.time() + JOIN_TIMEOUT
+    deadline = time.monotonic() + JOIN_TIMEOUT
     channel = await open_channel(engine, {"connect": envelope._ticket}, "cancelled", deadline)
     envelope._parts = Parts(engine.loop, channel.read)
     try:
