@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable
-from typing import Any
+from typing import Any, cast
 
 import msgpack
 
@@ -18,7 +18,7 @@ BUFFER_SIZE = 1 << 20  # of parts that wait to be read: then the sender has to w
 PART_OVERHEAD = 64
 
 
-class Channel(asyncio.Protocol):
+class Channel(asyncio.BaseProtocol):  # uvloop would never use the get_buffer() of an asyncio.Protocol
     """Carries parts in both directions. All its methods belong to the thread of the loop.
 
     `error` is set when the call has broken. Parts that came before that can still be read.
@@ -120,7 +120,7 @@ class Channel(asyncio.Protocol):
     # The router's side
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        assert isinstance(transport, asyncio.Transport)
+        transport = cast(asyncio.Transport, transport)  # uvloop's has the methods, but not the class
         if self.error is not None:
             transport.abort()
             return
@@ -169,6 +169,9 @@ class Channel(asyncio.Protocol):
             self.close(JetwayError(self._broken_code, f"the stream broke: {why}"))
             if not (self.heard_end and self._said_end):
                 self.on_broken()
+
+    def eof_received(self) -> None:
+        """The transport then closes itself."""
 
     def connection_lost(self, exc: Exception | None) -> None:
         self.was_cut = self.error is None

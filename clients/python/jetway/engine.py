@@ -18,7 +18,7 @@ import traceback
 import weakref
 from collections import deque
 from types import AsyncGeneratorType, GeneratorType
-from typing import Any, Awaitable, Callable, Deque, Dict, List, NamedTuple, Optional, Sequence, Set, Tuple
+from typing import Any, Awaitable, Callable, Deque, Dict, List, NamedTuple, Optional, Sequence, Set, Tuple, cast
 
 from . import forks, trace
 from .channel import Channel
@@ -236,6 +236,9 @@ class Engine:
         if router.path:
             if not hasattr(socket, "AF_UNIX"):
                 raise OSError("this system has no Unix sockets. Use tcp:// or tls://")
+            if not isinstance(self.loop, asyncio.BaseEventLoop):  # if cancelled, uvloop would close `local` as well
+                await self.loop.create_unix_connection(lambda: stream, router.path)
+                return
             local = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
             try:
                 local.setblocking(False)
@@ -596,8 +599,7 @@ class _Stream(asyncio.BufferedProtocol):
         self._buffer = memoryview(bytearray(256 << 10))  # always the same: a new one for each read takes longer
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        assert isinstance(transport, asyncio.Transport)
-        self.transport = transport
+        self.transport = transport = cast(asyncio.Transport, transport)  # uvloop's has the methods, but not the class
         # It shall say when the operating system has everything. With `high=0`, TLS would always be full.
         transport.set_write_buffer_limits(high=1, low=0)
         self._engine.opened(self)
