@@ -5,9 +5,12 @@ The release's clock is in 2010, so the keys protect nothing, and have expired.
 
 import contextlib
 import datetime
+import json
+import os
 import shlex
 import shutil
 import time
+import unittest.mock
 from pathlib import Path
 
 from tests.compat.stored_mesh import clock_at
@@ -27,6 +30,9 @@ LIMITS = ("--offer", "upper", "--call", "log-*")
 AGENT_ARGS = "--restart --label zone=a -- jetway serve upper --exec 'tr a-z A-Z'"
 MAP_FILES = ("single.txt", "tree/no-extension", "tree/inner/two.dots.txt")
 MAP_LINES = "one\ntwo words\none\n"
+PAGES = 'mkdir "$JETWAY_OUT/empty" "$JETWAY_OUT/1"; cat "$JETWAY_IN" >"$JETWAY_OUT/1/$JETWAY_HEADER_DPI"'
+SLOW_POLICY = "pool wait=10m reruns=2 spread=all queries=direct"
+SERVER_OPTIONS = ("--slots", 3, "--rewrite-host", "--finish-requests")
 
 
 def start_unit(world: World) -> Process:
@@ -38,16 +44,52 @@ def start_unit(world: World) -> Process:
     return agent
 
 
-def run_maps(world: World, socket: Path) -> list[str]:
-    """Runs a map for each way to name the outputs. Returns a line of JSON for each input that has run."""
+def run_map(socket: Path, *arguments: object, lines: str = "") -> list[str]:
+    """Returns a line of JSON for each input that has run."""
+    with unittest.mock.patch.dict(os.environ, NO_FAKE_STAT="1"):  # faketime would shift the files' times
+        done = run_jetway("map", *arguments, "--json", socket=socket, stdin=lines)
+    assert done.returncode == 0, done.stderr
+    return done.stdout.splitlines()
+
+
+def run_maps(world: World, socket: Path, *options: str) -> list[str]:
+    """Runs a map for each way to name the outputs."""
     folder, printed = world.folder / "map", []
     inputs = [folder / "in/single.txt", folder / "in/tree"]
     for out, arguments, lines in (("same", inputs, ""), ("suffix", [*inputs, "--suffix", ".up"], ""),
                                   ("lines", [], MAP_LINES), ("lines-suffix", ["--suffix", ".up"], MAP_LINES)):
-        done = run_jetway("map", "upper", *arguments, "--out", folder / out, "--json", socket=socket, stdin=lines)
-        assert done.returncode == 0, done.stderr
-        printed += done.stdout.splitlines()
+        printed += run_map(socket, "upper", *arguments, "--out", folder / out, *options, lines=lines)
     return printed
+
+
+def run_map_of_folders(world: World, socket: Path, *options: str, dpi: int = 300) -> list[str]:
+    worker = world.process("pages", BINARY, "serve", "pages", "--files", "--exec", PAGES, "--socket", socket)
+    printed = run_map(socket, "pages", world.folder / "map/in/tree", "--out", world.folder / "map/folders",
+                      "--folders", "--header", f"dpi={dpi}", *options)
+    assert worker.end() is None
+    return printed
+
+
+def save_attributes(folder: Path) -> None:
+    """Git keeps no times, no extended attributes and no empty folders. So a file lists those of the maps."""
+    facts = {str(path.relative_to(folder)): {
+        "is_folder": path.is_dir(),
+        "modified_ns": path.stat().st_mtime_ns,
+        "attributes": {name: os.getxattr(path, name).decode()
+                       for name in os.listxattr(path) if name.startswith("user.")},
+    } for path in sorted((folder / "map").rglob("*"))}
+    assert any(one["attributes"] for one in facts.values()), f"{folder} can't have extended attributes; set TMPDIR"
+    (folder / "map-attributes.json").write_text(json.dumps(facts, indent=1) + "\n")
+
+
+def restore_attributes(folder: Path) -> None:
+    facts = json.loads((folder / "map-attributes.json").read_text())
+    for name, one in reversed(facts.items()):  # a new entry changes its folder's time
+        if one["is_folder"]:
+            (folder / name).mkdir(parents=True, exist_ok=True)
+        for attribute, value in one["attributes"].items():
+            os.setxattr(folder / name, attribute, value.encode())
+        os.utime(folder / name, ns=(one["modified_ns"], one["modified_ns"]))
 
 
 def add_standby(mesh: Mesh) -> None:
@@ -72,6 +114,22 @@ def use_confined_members(mesh: Mesh) -> None:
         world.write(f"map/in/{name}", f"{name}\n")
     run_maps(world, mesh.socket("hub"))
     assert agent.end() is None
+    mesh.output("hub", "policy", "pages", "pool")
+    run_map_of_folders(world, mesh.socket("hub"))
+    save_attributes(world.folder)
+
+
+def start_granted_job(mesh: Mesh) -> None:
+    """The job runs on another machine than its caller, so it has the number of a grant. It never ends."""
+    hub, begun = mesh.routers["hub"], mesh.world.folder / "begun.log"
+    mesh.output("hub", "policy", "slow", *SLOW_POLICY.split())
+    worker = mesh.world.process("slow", BINARY, "serve", "slow", "--exec", f"touch {begun}; exec sleep 600",
+                                "--socket", mesh.socket("laptop"))
+    mesh.world.stack.callback(worker.kill)
+    until(lambda: hub.ask("lookup", service="slow")["instances"], 30, "the worker")
+    mesh.await_settled()
+    hub.client().send("slow", "granted job", reply_to="slow-results@hub", id=8)
+    until(begun.exists, 30, "the job's start")
 
 
 def use(mesh: Mesh) -> None:
@@ -88,6 +146,7 @@ def use(mesh: Mesh) -> None:
         mesh.output("hub", "apply", world.write("mesh.yml", text), "--yes", *at_issuer)
     mesh.output("laptop", "register", "db", "tcp://127.0.0.1:1")
     mesh.output("laptop", "policy", "db", "random", "domain=db.internal", "outage_timeout=15m")
+    mesh.output("laptop", "register", "llm", "http://127.0.0.1:3", *SERVER_OPTIONS)
     until(lambda: list(mesh.file("hub").parent.rglob("*domains*")), what="the reserved domain")
 
     token = world.write("fleet.token", mesh.invite("gpu-*", "--role", "gpu", "--ephemeral", "--uses", 3))
@@ -96,10 +155,11 @@ def use(mesh: Mesh) -> None:
     assert agent.end() is None
 
     add_standby(mesh)  # after `revoke`, because a revocation doesn't expire in a mesh with a standby
+    shutil.copytree(mesh.file("hub").parent / "state/certs", world.folder / "backup")
     use_confined_members(mesh)
     mesh.output("hub", "standby", "second", *at_issuer)  # waits until the copy is complete
 
-    mesh.await_settled()
+    start_granted_job(mesh)
     hub.client().send("render", "kept job", reply_to="results@hub", id=7)
     until(lambda: [row for row in hub.ask("pools")["pools"] if row["waiting"]], what="the waiting job")
     assert (laptop.end(), mesh.routers["second"].end(), hub.end()) == (None, None, None)

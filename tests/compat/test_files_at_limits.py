@@ -119,3 +119,7 @@ class OfCf4f0be4(AtLimits, IssuerMesh):
             self.succeeds(self.apply_text(MERGED))
         before = self.meaning()
         self.assertEqual((self.restart().ask("status")["warnings"], self.meaning()), ([], before))
+
+
+class Of9d716e69(OfCf4f0be4):
+    release = "9d716e69"

@@ -203,6 +203,10 @@ class WithCf4f0be4(Line, TestCase):
     release = "cf4f0be4"
 
 
+class With9d716e69(Line, TestCase):
+    release = "9d716e69"
+
+
 class Joined(WithRelease):
     """A mesh as users have it: made by `init` and `join`, with access rules and end-to-end encryption."""
 
@@ -561,3 +565,11 @@ class JoinedCf4f0be4AtAnOldIssuer(JoinedWithApply, JoinedMesh):
 
 class JoinedCf4f0be4AtANewIssuer(JoinedWithApply, JoinedMesh):
     release, is_hub_old = "cf4f0be4", False
+
+
+class Joined9d716e69AtAnOldIssuer(JoinedWithApply, JoinedMesh):
+    release, is_hub_old = "9d716e69", True
+
+
+class Joined9d716e69AtANewIssuer(JoinedWithApply, JoinedMesh):
+    release, is_hub_old = "9d716e69", False

@@ -1,8 +1,15 @@
 """The files that 0.3.0 and later releases have stored open whole. store.py shows the commands that wrote them."""
 
+import errno
 import json
+import os
+import shutil
 
-from tests.compat.store import FIRST_RULES, RULES, run_maps, start_unit
+import msgpack
+
+from tests.compat.store import (
+    FIRST_RULES, RULES, SLOW_POLICY, restore_attributes, run_map_of_folders, run_maps, start_unit,
+)
 from tests.compat.stored_mesh import HERE, StoredMesh
 from tests.fixtures.harness import BINARY, run_jetway, time_limit, until
 from tests.fixtures.meshes.standby_mesh import StandbyMesh
@@ -149,3 +156,80 @@ class OfCf4f0be4(StoredFiles, StoredMesh, StandbyMesh):
         self.assertEqual(run_maps(self.world, hub.socket), [])
         (self.world.folder / "map/suffix/inner/two.dots.up").unlink()
         self.assertEqual((len(run_maps(self.world, hub.socket)), files()), (1, stored))
+
+
+class Of9d716e69(OfCf4f0be4):
+    release = "9d716e69"
+    decisions = (*OfCf4f0be4.decisions, "pool", SLOW_POLICY, "http://127.0.0.1:3")
+
+    def generation(self, folder):
+        return int((folder / "generation").read_text())
+
+    def test_the_issuer_counts_on_from_its_generation(self):
+        stored = self.generation(self.certs("hub"))
+        self.start("hub")
+        self.start("second")
+        self.await_settled(30)
+        self.invite("new")
+        self.await_copy()
+        self.assertGreater(self.generation(self.certs("hub")), stored)
+
+    def test_the_standby_knows_an_earlier_generation_for_a_backup(self):
+        shutil.rmtree(self.certs("hub"))
+        (self.world.folder / "backup").rename(self.certs("hub"))
+        self.assertNotIn("box-*", self.tokens())
+        self.start("second")
+        self.start("hub")
+        self.await_settled(30)
+        self.await_copy()
+        self.assertEqual(self.tokens()["box-*"]["usesLeft"], 8)
+
+    def grants(self, machine):
+        """The numbers of the grants in this machine's hand-over, by attempt."""
+        kept = msgpack.unpackb((self.file(machine).parent / "handover").read_bytes())["kept_jobs"]
+        attempts = kept["owned"]["attempts"] + kept["attempts"]["attempts"]
+        return {one["ticket"]["attempt"]: one["ticket"]["grant"] for one in attempts}
+
+    def test_a_running_job_keeps_its_grant_and_runs_again_after_its_worker_has_gone(self):
+        stored = self.grants("hub")
+        self.assertEqual([grant > 0 for grant in stored.values()], [True])
+        self.start("hub")
+        self.stop("hub")
+        self.assertEqual(self.grants("hub"), stored)
+        results = self.start("hub").client("slow-results", timeout=60)
+        self.world.serve(self.start("laptop"), "slow")
+        answer = results.receive(timeout=60)
+        self.assertEqual((answer.data, answer.in_reply_to, answer.source), ("granted job", 8, "slow@laptop"))
+
+    def restore_maps(self):
+        """The outputs become older than their inputs, so only their attributes say that they are current."""
+        try:
+            restore_attributes(self.world.folder)
+        except OSError as error:
+            if error.errno != errno.ENOTSUP:
+                raise
+            self.skipTest("missing: extended attributes in $TMPDIR")
+        folder = self.world.folder / "map"
+        for path in set(folder.rglob("*")) - set(folder.glob("in/**/*")):
+            os.utime(path, (1, 1))
+        return folder
+
+    def test_a_map_updates_only_the_outputs_whose_attribute_differs_from_their_input(self):
+        folder, hub = self.restore_maps(), self.start("hub")
+        start_unit(self.world)
+        self.assertEqual(run_maps(self.world, hub.socket, "--update"), [])
+        (folder / "in/single.txt").write_text("other text\n")
+        os.utime(folder / "in/single.txt", (0, 0))
+        self.assertEqual(len(run_maps(self.world, hub.socket, "--update")), 2)
+        self.assertEqual((folder / "suffix/single.up").read_text(), "OTHER TEXT\n")
+
+    def test_a_map_keeps_its_folders_and_replaces_them_for_another_header(self):
+        output, hub = self.restore_maps() / "folders/inner/two.dots.txt", self.start("hub")
+
+        def names():
+            return sorted(str(path.relative_to(output)) for path in output.rglob("*"))
+
+        self.assertEqual(run_map_of_folders(self.world, hub.socket, "--update"), [])
+        self.assertEqual(names(), ["1", "1/300", "empty"])
+        self.assertEqual(len(run_map_of_folders(self.world, hub.socket, "--update", dpi=600)), 2)
+        self.assertEqual(names(), ["1", "1/600", "empty"])

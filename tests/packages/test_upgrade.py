@@ -14,7 +14,7 @@ def members(system):
 
 
 class Upgrade(unittest.TestCase):
-    release = "cf4f0be4"
+    release = "9d716e69"
 
     def test_a_joined_mesh_keeps_its_files_revocations_and_decisions(self):
         new = router_package(jetway_packages())
@@ -63,6 +63,10 @@ class Upgrade(unittest.TestCase):
         laptop.shell("systemd-run --unit stolen jetway run /root/stolen/d.yml --socket /root/stolen.sock")
         until(lambda: "is revoked" in laptop.shell("journalctl --unit stolen"), 30, "a refusal", every=0.1)
         laptop.shell(f"jetway join {later} --file /root/later/d.yml --listen 127.0.0.1:9003")
+
+
+class UpgradeFromCf4f0be4(Upgrade):
+    release = "cf4f0be4"
 
 
 class UpgradeFromFaf240de(Upgrade):

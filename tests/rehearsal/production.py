@@ -13,7 +13,7 @@ from tests.fixtures.systems.system import System, jetway_packages, libraries_of,
 from tests.rehearsal.farm import AGENTS, TOKENS, Farm
 from tests.rehearsal.layout import CALLERS, MEMBERS, PUBLIC, RESTARTING, SERVERS, SITES, site_of
 
-RELEASE = "cf4f0be4"
+RELEASE = "9d716e69"
 PROGRAMS = {f"/root/{path}": pathlib.Path(__file__).with_name(path.rpartition("/")[2]).read_text()
             for path in ("programs.py", *(f"tests/rehearsal/{name}.py" for name in ("journal", "maps", "models")))}
 FARM_LOADS = ["farm", "maps", "completions", "stages", "publisher"]

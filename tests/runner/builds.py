@@ -5,8 +5,9 @@ import sys
 
 from jobs import HOUR, IN_CI, ROOT, Job, in_background
 
-LAST_RELEASE = "cf4f0be4"
-OLDER_RELEASES = ("faf240de", "ef14ef45", "4a35586", "178577a")  # their routers also work in one mesh with today's
+LAST_RELEASE = "9d716e69"
+# Their routers also work in one mesh with today's.
+OLDER_RELEASES = ("cf4f0be4", "faf240de", "ef14ef45", "4a35586", "178577a")
 RELEASED_TESTS = ROOT / "build/released-tests"
 ENVIRONMENT = {
     "GLIBC_TUNABLES": "glibc.malloc.hugetlb=1",  # the compiler then has fewer page faults

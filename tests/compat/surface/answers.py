@@ -198,6 +198,19 @@ def map_facts(mesh):
     worker.end()
 
 
+def topic_facts(mesh):
+    """The topic has a value, and a subscriber that has got it."""
+    publisher = mesh.start("publish", "publish", "temp/hall", "--from", "sensor")
+    subscriber = mesh.start("subscribe", "subscribe", "temp/*", "--latest", "--json")
+    until(lambda: mesh.a.ask("lookup", service="sensor")["instances"], 30, "the publisher")
+    mesh.a.client().send("sensor", "warm")
+    until(lambda: "warm" in subscriber.text(), 30, "the value")
+    yield "jetway subscribe --json", fields(*json_values(subscriber.text()))
+    yield "jetway topics --json", fields(*json_values(mesh.jetway("topics", "--json").stdout))
+    subscriber.end()
+    publisher.end()
+
+
 def standby_facts(joined):
     """The mesh also gets a confined member."""
     joined.start("ci")
@@ -235,6 +248,7 @@ def json_facts(mesh):
     yield "GET /metrics/SERVICE", {"status": str(mesh.http(f"GET /metrics/web?at=a&instance={number}").status)}
     yield from pool_facts(mesh)
     yield from map_facts(mesh)
+    yield from topic_facts(mesh)
     yield from issuer_facts(mesh.world)
 
 

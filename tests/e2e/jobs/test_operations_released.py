@@ -71,7 +71,7 @@ def older(machine, release=RELEASE):
 
 @time_limit(900)
 class LastRelease(FaultTestCase):
-    release = "cf4f0be4"
+    release = "9d716e69"
 
     @classmethod
     def setUpClass(cls):
@@ -81,6 +81,10 @@ class LastRelease(FaultTestCase):
         clients = PythonClients(releases.source(self.release))
         self.cross([WorkerKill(clients=clients, programs=older(machine, self.release))
                     for machine in ("hub", "caller", "worker", "receiver")])
+
+
+class WithCf4f0be4(LastRelease):
+    release = "cf4f0be4"
 
 
 class WithFaf240de(LastRelease):

@@ -1,0 +1,11 @@
+# Every key is explained in `man deployment.yml`. After a change, reload the router.
+machine: "lost"
+seeds: ["tls://127.19.183.248:48359"]
+state: state
+security:
+  network: tls
+  certificates: state/certs
+  issuer: "hub"
+machines:
+  "*":
+    listen: "127.184.31.34:46441"
