@@ -64,7 +64,7 @@ def prose(comment: str) -> str:
 def section(declared: Declaration, language: str) -> Iterator[str]:
     """Each method of a client gets a heading. The smaller types are one block of code each."""
     yield from (f"## {declared.name}", prose(declared.comment))
-    if declared.name.endswith("Client"):
+    if declared.name.endswith("Client") and declared.members:
         for name in dict.fromkeys(member.name for member in declared.members):
             yield f"### `{name}`"
             for overload in (member for member in declared.members if member.name == name):
@@ -202,8 +202,10 @@ def declared_types(source: str, marker: str) -> Iterator[Declaration]:
                     members.append(Declaration(name[1] if name else signature, signature, about))
             head = named[0].strip() + ("\npublic:" if body.startswith("public:") else "")
             yield Declaration(named[1], head, comment, members)
-        elif named := re.match(r"(?:export type|using) (\w+) =", code):
+        elif named := re.match(r"(?:export type|using) (\w+)(?:<.*?>)? =", code):
             yield Declaration(named[1], code, comment)
+        elif named := re.match(r"export function (\w+)", code):
+            yield Declaration(named[1], without_body(code), comment)
 
 
 def javascript_page() -> Iterator[str]:
@@ -211,28 +213,28 @@ def javascript_page() -> Iterator[str]:
         return {one.name: one for one in declared_types(read(f"clients/js/src/{module}.ts"), "/**")}
 
     yield from client_introduction("JavaScript", "js")
-    yield ("The first constructor is Node's, and the second a browser's. Times are in milliseconds. A handler gets a\n"
-           "[`Served`](#served). The options are in [`Options`](#options), [`Call`](#call), [`Serving`](#serving) "
-           "and [`Mapping`](#mapping).")
-    yield ('TypeScript knows `publish`, `flush`, `subscribe` and `mayHaveRun` after `import "jetway-client/0.5"`\n'
-           "([details](../clients/js/README.md#typescript)).")
-    base, additions = types_of("client")["BaseClient"], types_of("additions")
-    members = types_of("index")["Client"].members + types_of("browser")["Client"].members + base.members
-    members = [one for one in members if one.comment != "@internal"] + additions["TopicMethods"].members
-    yield from section(Declaration("Client", "", base.comment, members), "ts")
+    yield ("Times are in milliseconds. A handler gets a [`HandlerEnvelope`](#handlerenvelope). The options are in\n"
+           "[`ClientOptions`](#clientoptions), [`Call`](#call), [`Serving`](#serving) and [`Mapping`](#mapping).")
+    yield ("The types of `createClient()` grow with each release. The class `Client` is "
+           "[for subclasses](../clients/js/README.md#typescript).")
+    yield from section(types_of("index")["createClient"], "ts")
+    client = types_of("jetway_client")["JetwayClient"]
+    inherited = {one.name: one for one in types_of("client")["BaseClient"].members}
+    for member in client.members:
+        member.comment = member.comment or inherited[member.name].comment
+    client.members += [one for one in inherited.values() if one.name not in {own.name for own in client.members}]
+    client.members.sort(key=lambda one: list(inherited).index(one.name))
+    yield from section(client, "ts")
     for names, module in re.findall(r'\{([^}]*)\} from "\./(\w+)\.js"', read("clients/js/src/exports.ts")):
         if module != "legacy":
             for name in names.split(","):
-                declared = types_of(module)[name.split()[-1]]
-                if declared.name == "JetwayError":
-                    declared.members += additions["ErrorMarks"].members
-                yield from section(declared, "ts")
+                if name.strip() != client.name:
+                    yield from section(types_of(module)[name.split()[-1]], "ts")
 
 
 def cpp_page() -> Iterator[str]:
     yield from client_introduction("C++", "cpp")
-    yield ("Include `jetway/client.h`. All names are in the namespace `jetway`. To name `Subscription`,\n"
-           "`Subscribing` or `TopicMessage`, also include `jetway/subscription.h`.")
+    yield "Include `<jetway/jetway.h>`, which grows with each release. All names are in the namespace `jetway`."
     folder = ROOT / "clients/cpp/include/jetway"
     headers = [*folder.glob("*.h"), folder / "detail/subscription.h", folder / "detail/topic_message.h"]
     for header in sorted(headers, key=lambda path: (path.stem != "client", path.stem)):

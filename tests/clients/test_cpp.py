@@ -1,9 +1,11 @@
-"""Installs the C++ client, and builds and runs its examples in another project."""
+"""Installs the C++ client, and builds and runs its examples and the guide's topics example in another project."""
 
+import re
+import signal
 import subprocess
 import unittest
 
-from tests.fixtures.harness import ROOT, TestCase, run_program, until
+from tests.fixtures.harness import BINARY, ROOT, TestCase, run_program, until
 
 PROJECT = f"""\
 cmake_minimum_required(VERSION 3.14)
@@ -14,6 +16,10 @@ foreach(name service request own_loop)
   add_executable(${{name}} {ROOT}/clients/cpp/examples/${{name}}.cpp)
   target_link_libraries(${{name}} jetway::client)
 endforeach()
+add_executable(topics topics.cpp)
+target_link_libraries(topics jetway::client)
+target_compile_options(topics PRIVATE -Wall -Wextra -Wpedantic -Werror)
+set_target_properties(topics PROPERTIES CXX_EXTENSIONS OFF NO_SYSTEM_FROM_IMPORTED ON)
 """
 
 
@@ -31,6 +37,8 @@ class Installed(TestCase):
         release = self.call("pkg-config", "--modversion", "usr/share/pkgconfig/jetway.pc").strip()
         self.assertIn(f'JETWAY_CLIENT_VERSION "{release}"', (folder / "usr/include/jetway/version.h").read_text())
         self.world.write("CMakeLists.txt", PROJECT)
+        guide = (ROOT / "clients/cpp/README.md").read_text()
+        self.world.write("topics.cpp", re.search(r"^## Topics\n.*?^```cpp\n(.*?)^```$", guide, re.M | re.S)[1])
         self.call("cmake", "-B", "mine", "-DCMAKE_CXX_STANDARD=17", f"-DCMAKE_PREFIX_PATH={folder}/usr")
         self.call("cmake", "--build", "mine")
 
@@ -44,6 +52,19 @@ class Installed(TestCase):
             print("Ada", file=loop.stdin, flush=True)
             self.assertIn("hello, Ada\n", loop.stdout)
         self.assertEqual(loop.returncode, 0)
+
+        display = self.world.process("topics", *there, folder / "mine/topics")
+        display.expected = (-signal.SIGTERM,)
+        until(lambda: "temp/kitchen 21.5\n" in display.text(), 30, "the example's own value")
+        self.call(*there, BINARY, "publish", "temp/cellar", "9", "--json-data")
+        until(lambda: "temp/cellar 9\n" in display.text(), 30, "a change")
+
+
+class Headers(unittest.TestCase):
+    def test_jetway_h_includes_every_public_header(self):
+        folder = ROOT / "clients/cpp/include/jetway"
+        included = re.findall(r'^#include "jetway/(.*)"$', (folder / "jetway.h").read_text(), re.M)
+        self.assertCountEqual([*included, "jetway.h"], [header.name for header in folder.glob("*.h")])
 
 
 if __name__ == "__main__":

@@ -9,8 +9,8 @@ import unittest
 from tests.fixtures.harness import ROOT, TestCase, run_program, until
 
 JS_SERVICE = """
-import { Client } from "jetway-client";
-const client = new Client();
+import { createClient } from "jetway-client";
+const client = createClient();
 await client.serve("double", ({ data }) => 2 * data);
 await client.run();
 """

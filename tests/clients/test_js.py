@@ -8,15 +8,15 @@ import subprocess
 import sys
 import unittest
 
-from tests.fixtures.harness import ROOT, TestCase, free_addresses, run_program, until
+from tests.fixtures.harness import BINARY, ROOT, TestCase, free_addresses, run_program, until
 
 CLIENT = ROOT / "clients/js"
 
 # Added to the page. It presses the button, and tells the test what the page shows.
 VISITOR = """<script type="module">
-  import { Client } from "jetway-client";
+  import { createClient } from "jetway-client";
   document.querySelector("button").click();
-  new Client(new URLSearchParams(location.search).get("router")).serve("screen", () => document.body.innerText);
+  createClient(new URLSearchParams(location.search).get("router")).serve("screen", () => document.body.innerText);
 </script>"""
 
 
@@ -61,6 +61,15 @@ class Installed(TestCase):
         until(lambda: router.ways("adder"), 30, "the service")
         self.assertEqual(subprocess.check_output(["node", self.world.write("ask.mjs", request)], env=environment, timeout=60),
                          b"42\n")
+
+        jobs, topics = blocks("javascript")
+        self.assertEqual(subprocess.check_output(["node", self.world.write("jobs.mjs", jobs)], env=environment, timeout=60),
+                         b"3\n7\n")
+        display = self.world.process("topics", "node", self.world.write("topics.mjs", topics), env=environment)
+        display.expected = (-signal.SIGTERM,)
+        until(lambda: "temp/kitchen 21.5\n" in display.text(), 30, "the example's own value")
+        run_program([BINARY, "publish", "temp/cellar", "9", "--json-data"], env=environment, timeout=60, check=True)
+        until(lambda: "temp/cellar 9\n" in display.text(), 30, "a change")
 
         self.open_page(f"{host}:{port}")
         client = router.client(timeout=30)

@@ -132,6 +132,12 @@ class Clients(unittest.TestCase):
         ]
         self.assertEqual(self.new_changes("typescript", "src/browser.ts", edits), ["[Serving] weight?"])
 
+    def test_a_new_record_has_the_types_of_create_client(self):
+        record = facts.from_text(facts.to_text(parts.take("typescript", ROOT)))
+        self.assertRegex(record["createClient", "function"], r"=> JetwayClient$")
+        self.assertRegex(record["JetwayClient", "subscribe"], r"=> Subscription<T>.*=> LatestSubscription<T>")
+        self.assertLessEqual({("JetwayClient", "close"), ("ClientError", "readonly mayHaveRun")}, set(record))
+
     def test_cpp(self):
         edits = [
             ("jetway/client.h", "int fd()", "long fd()"),

@@ -82,6 +82,10 @@ class Programs(TestCase):
         compiler = (os.environ.get("CXX", "c++"), "-std=c++20", "-fsyntax-only")
         self.output(*compiler, "-I", ROOT / "clients/cpp/include", HERE / "cf4f0be4/client_names.cpp")
 
+    def test_cpp_topics_of_9d716e69_compile(self):
+        compiler = (os.environ.get("CXX", "c++"), "-std=c++17", "-fsyntax-only")
+        self.output(*compiler, "-I", ROOT / "clients/cpp/include", HERE / "9d716e69/client_topics.cpp")
+
     def test_the_cpp_program_with_a_router_inside_of_df4afa6(self):
         file = self.world.write("inside.yml", "machines: {inside: {}}\n")
         self.assertRegex(
@@ -122,7 +126,11 @@ class Programs(TestCase):
             with self.subTest(program):
                 printed = self.output("node", copy / "tests/compat" / program, f"ws://{self.host}:{self.web_port}/")
                 self.assertEqual(printed, "done\n")
+        options = ("--strict", "--noImplicitOverride", "--noEmit", "--target", "es2022", "--module", "nodenext")
+        with self.subTest("types with the entry jetway-client/0.5, also beside createClient()"):
+            created = shutil.copy(ROOT / "tests/clients/typed/created.mts", copy)
+            programs = [*(copy / "tests/compat/9d716e69").glob("*.mts"), created]
+            self.output(copy / "clients/js/node_modules/.bin/tsc", *options, *programs, folder=copy)
         with self.subTest("types without the entry jetway-client/0.5"):
             programs = [copy / "tests/compat" / release / "client_types.mts" for release in ("178577a", "cf4f0be4")]
-            options = ("--strict", "--noImplicitOverride", "--noEmit", "--target", "es2022", "--module", "nodenext")
             self.output(copy / "clients/js/node_modules/.bin/tsc", *options, *programs, folder=copy)

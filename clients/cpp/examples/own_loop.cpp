@@ -1,6 +1,6 @@
 // A program with a loop of its own, which answers requests and asks others between them. The same works with epoll,
 // libuv, GLib or Qt: watch fd(), and call process() when it is readable.
-#include <jetway/client.h>
+#include <jetway/jetway.h>
 #include <poll.h>
 #include <unistd.h>
 

@@ -1,5 +1,5 @@
 // Asks the service in service.cpp.
-#include <jetway/client.h>
+#include <jetway/jetway.h>
 
 #include <iostream>
 

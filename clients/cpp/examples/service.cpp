@@ -1,5 +1,5 @@
 // A service that adds numbers. Ask it with `jetway request adder '[1, 2, 39]' --json-data`.
-#include <jetway/client.h>
+#include <jetway/jetway.h>
 
 #include <vector>
 

@@ -2,9 +2,9 @@
 //
 //     node service.js          # then ask it: jetway request adder '[1, 2, 39]' --json-data
 
-import { Client, JetwayError } from "jetway-client";
+import { createClient, JetwayError } from "jetway-client";
 
-const client = new Client(); // the router of this machine, or $JETWAY_SOCKET
+const client = createClient(); // the router of this machine, or $JETWAY_SOCKET
 
 await client.serve("adder", ({ data }) => {
   if (!Array.isArray(data)) {

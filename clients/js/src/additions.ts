@@ -1,5 +1,6 @@
 // The entry `jetway-client/0.5` declares the members that 0.5.0 has added to existing classes. They are always there at
 // run time. The main entry doesn't declare them, because TypeScript would refuse a subclass that has such a name already.
+// This entry stays as it is. New members belong into jetway_client.ts.
 
 import type { SubscribeOptions } from "./subscriber.js";
 import type { Subscription } from "./topic_calls.js";

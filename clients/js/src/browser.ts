@@ -1,6 +1,7 @@
 // The client for web pages.
 
 import { BaseClient, type Options } from "./client.js";
+import type { ClientOptions, JetwayClient } from "./jetway_client.js";
 import type { Listener, Platform, Transport } from "./transport.js";
 
 export * from "./exports.js";
@@ -8,6 +9,12 @@ export * from "./exports.js";
 const MOST_BUFFERED = 1 << 20; // bytes that the browser has not sent yet
 const LOOK_AGAIN = 10; // ms
 
+/** `router` is the address of a router's WebSocket, such as `ws://127.0.0.1:9100/`. */
+export function createClient(router?: string, options: ClientOptions = {}): JetwayClient {
+  return new Client(router, options) as JetwayClient;
+}
+
+/** For subclasses. Its type gets no new members, so other programs use createClient(). */
 export class Client extends BaseClient {
   /** `router` is the address of a router's WebSocket, such as `ws://127.0.0.1:9100/`. */
   constructor(router?: string, options: Options = {}) {
@@ -26,7 +33,7 @@ class Browser implements Platform {
 
   constructor(router: string | undefined, options: Options) {
     if (router === undefined || !/^wss?:\/\//.test(router)) {
-      throw new TypeError(`a web page needs the ws:// or wss:// address of a router, such as new Client("ws://127.0.0.1:9100/"), and not ${router}`);
+      throw new TypeError(`a web page needs the ws:// or wss:// address of a router, such as createClient("ws://127.0.0.1:9100/"), and not ${router}`);
     }
     this.where = router;
     this.token = options.token;

@@ -294,7 +294,7 @@ export class BaseClient {
     return sent;
   }
 
-  // additions.ts declares the next three methods for programs.
+  // jetway_client.ts declares the next three methods for programs.
 
   /** @internal */
   publish(topic: string, data?: unknown): Promise<void> {

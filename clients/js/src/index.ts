@@ -10,6 +10,7 @@ import { connect as connectTls, type ConnectionOptions } from "node:tls";
 
 import { BaseClient, type Options } from "./client.js";
 import { findRouter, routerFolder } from "./find_router.js";
+import type { ClientOptions, JetwayClient } from "./jetway_client.js";
 import { onSignal } from "./signals.js";
 import { overSocket } from "./socket.js";
 import { keepTraceIn, type Trace } from "./trace.js";
@@ -20,6 +21,16 @@ export * from "./exports.js";
 
 keepTraceIn(new AsyncLocalStorage<Trace | undefined>());
 
+/**
+ * In Node, `router` is an address such as `unix:///run/jetway/machine-a.sock`, `tls://machine-a:9000` or
+ * `wss://machine-a:9100/`. Without one, it is $JETWAY_SOCKET, or the router of this machine.
+ * In a web page, it is the address of a router's WebSocket.
+ */
+export function createClient(router?: string, options: ClientOptions = {}): JetwayClient {
+  return new Client(router, options) as JetwayClient;
+}
+
+/** For subclasses. Its type gets no new members, so other programs use createClient(). */
 export class Client extends BaseClient {
   /**
    * `router` is an address such as `unix:///run/jetway/machine-a.sock`, `tls://machine-a:9000` or
@@ -42,6 +53,9 @@ class Node implements Platform {
     const { JETWAY_SOCKET, JETWAY_TOKEN } = process.env;
     this.token = options.token ?? JETWAY_TOKEN;
     const address = router ?? JETWAY_SOCKET ?? "";
+    if (typeof address !== "string") {
+      throw new TypeError(`a router's address is a string, not ${typeof address}. The options are the second argument`);
+    }
     this.where = address || routerFolder();
     if (address === "" || isPath(address)) {
       const path = address.replace(/^unix:\/\//, "");

@@ -16,7 +16,7 @@ const { version } = JSON.parse(readFileSync(join(ours, "package.json")));
 
 const PROGRAM = `
 async function main() {
-  const client = new jetway.Client(process.argv[2], { timeout: 30000 });
+  const client = jetway.createClient(process.argv[2], { timeout: 30000 });
   await client.serve("same", ({ data, signal }) => new jetway.Reply(data, { aborted: String(signal.aborted) }));
   await client.serve("count", function* () { yield* [1, 2]; });
   await client.send("same", 1);
@@ -25,7 +25,7 @@ async function main() {
   for await (const part of client.stream("count")) parts.push(part);
   const error = await client.request("nobody").catch((error) => error);
   await client.close();
-  return [jetway.version, data[0], data[1].nanoseconds, headers, parts, error instanceof jetway.JetwayError, error.name];
+  return [jetway.version, data[0], data[1].nanoseconds, headers, parts, jetway.isJetwayError(error), error.name];
 }
 main().then((seen) => process.stdout.write(JSON.stringify(seen), () => process.exit()));
 `;

@@ -23,7 +23,7 @@ before(async () => {
 after(() => rmSync(folder, { recursive: true }));
 
 const PROGRAM = `
-import { Client, type Envelope, type Id, JetwayError, type Options } from "jetway-client";
+import { Client, createClient, type Envelope, type Id, JetwayError, type Options } from "jetway-client";
 
 const options: Options = { timeout: 1000, onError: (error) => void error.code.toUpperCase(), onConnect(address) { address.trim(); } };
 
@@ -45,6 +45,7 @@ export async function main(): Promise<number> {
     if (error instanceof JetwayError && error.code === "closed") return all.length;
   }
   await client.close({ timeout: 10 });
+  await createClient("ws://127.0.0.1:9100/", options).publish("sum", data);
   return data + source.length + text.length;
 }
 `;

@@ -9,18 +9,26 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
+import { createClient } from "../dist/index.js";
+
 const run = promisify(execFile);
 const ours = fileURLToPath(new URL("..", import.meta.url));
 
+// None of them may import jetway-client/0.5, which would declare its members for all the others.
 const PROGRAMS = {
   "example.mts": "examples/service.js",
   "documented.mts": "../../tests/clients/typed/documented.mts",
   "subclasses.mts": "../../tests/clients/typed/subclasses.mts",
-  "topics.mts": "../../tests/clients/typed/topics.mts",
+  "created.mts": "../../tests/clients/typed/created.mts",
   "earlier.mts": "../../tests/compat/178577a/client_types.mts",
 };
 
-test("documented and earlier programs compile", async (test) => {
+function membersOf(object) {
+  const own = Object.getOwnPropertyNames(object).filter((name) => name !== "constructor");
+  return object === Object.prototype ? [] : [...own, ...membersOf(Object.getPrototypeOf(object))];
+}
+
+test("documented and earlier programs compile, and JetwayClient declares every member", async (test) => {
   const folder = mkdtempSync(join(tmpdir(), "jetway-js-"));
   test.after(() => rmSync(folder, { recursive: true }));
   mkdirSync(join(folder, "node_modules"));
@@ -28,14 +36,20 @@ test("documented and earlier programs compile", async (test) => {
   for (const [name, source] of Object.entries(PROGRAMS)) {
     copyFileSync(join(ours, source), join(folder, name));
   }
-  const examples = [...readFileSync(join(ours, "README.md"), "utf8").matchAll(/^```(?:js|javascript)\n(.*?)^```$/gms)];
+  const examples = [...readFileSync(join(ours, "README.md"), "utf8").matchAll(/^```(?:js|javascript|ts)\n(.*?)^```$/gms)];
   assert.notEqual(examples.length, 0);
   for (const [number, [, code]] of examples.entries()) {
     writeFileSync(join(folder, `readme_${number}.mts`), code);
   }
+  writeFileSync(join(folder, "members.mts"), `import type { JetwayClient } from "jetway-client";
+    export const members: (keyof JetwayClient)[] = ${JSON.stringify(membersOf(createClient()))};`);
   const types = { types: ["node"], typeRoots: [join(ours, "node_modules/@types")] };
   const compilerOptions = { strict: true, noEmit: true, target: "es2022", module: "nodenext", ...types };
   writeFileSync(join(folder, "tsconfig.json"), JSON.stringify({ compilerOptions }));
   const { stdout } = await run(join(ours, "node_modules/.bin/tsc"), ["--project", folder]).catch((error) => error);
   assert.equal(stdout, "");
+});
+
+test("options in the place of the address are refused with the cause", () => {
+  assert.throws(() => createClient({ timeout: 1000 }), { name: "TypeError", message: /options are the second argument/ });
 });

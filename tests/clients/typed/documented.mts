@@ -1,9 +1,9 @@
 // The calls that the documentation describes in sentences and tables. The client's types.test.js compiles this file.
 
 import { createReadStream } from "node:fs";
-import { type Asked, type AskedHandler, Client, Extension, type Handler, JetwayError, Reply, Timestamp, version } from "jetway-client";
+import { type Asked, type AskedHandler, createClient, Extension, type Handler, JetwayError, Reply, Timestamp, version } from "jetway-client";
 
-const client = new Client("tls://machine-a:9000", {
+const client = createClient("tls://machine-a:9000", {
   timeout: 1000,
   token: process.env.TOKEN,
   tls: { ca: "" },

@@ -31,7 +31,6 @@ EXAMPLES = {
     "Function": "Value (*)(const Envelope&)",
 }
 PRELUDE = """\
-#include <jetway/client.h>
 using namespace jetway;
 template <class T> T some();
 template <class Now, class Before>
@@ -117,7 +116,8 @@ def refused_by_compiler(include, facts):
         lines.append(f"struct Check{number} {base} {{ {condition(owner, name, facts[owner, name])} }};")
     with tempfile.TemporaryDirectory() as folder:
         file = pathlib.Path(folder, "uses.cpp")
-        file.write_text(PRELUDE + examples + '#line 1 "recorded"\n' + "\n".join(lines) + "\n")
+        entry = "jetway/jetway.h" if ("headers", "jetway/jetway.h") in facts else "jetway/client.h"
+        file.write_text(f"#include <{entry}>\n" + PRELUDE + examples + '#line 1 "recorded"\n' + "\n".join(lines) + "\n")
         command = ["c++", "-std=c++17", "-fsyntax-only", "-w", "-DMSGPACK_NO_BOOST", "-I", include, file]
         done = subprocess.run(command, capture_output=True, text=True, check=False)
     refused = {keys[int(line) - 1] for line in re.findall(r"(?m)^recorded:(\d+):", done.stderr)}

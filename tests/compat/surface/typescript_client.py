@@ -16,12 +16,13 @@ import unittest
 from .sources import find
 
 DECLARATION = re.compile(
-    r"^(?:export )?(?:declare )?(?:(class|interface) (\w+)(<.*?>)?(?: extends (\w+)\S*)? \{\n((?: .*\n)*)\}"
+    r"^(?:export )?(?:declare )?(?:(class|interface) (\w+)(<.*?>)?(?: extends (.*))? \{\n((?: .*\n)*)\}"
     r"|(type|function|const) (\w+)((?:.*\n(?=[ }]))*.*);)$",
     re.MULTILINE,
 )
 CALL = "when called"  # the name of a call signature
 ENTRIES = ["index", "browser"]
+GROWING = {"JetwayClient", "ClientError", "ClientEnvelope", "HandlerEnvelope"}  # programs don't implement these
 
 
 def tsc(project, *arguments):
@@ -55,6 +56,14 @@ def member_facts(body):
             yield name, rest.removeprefix(": ") if rest.startswith(":") else function_type(rest)
 
 
+def members_of(body):
+    """The overloads of a method become one intersection."""
+    members = {}
+    for name, text in member_facts(body):
+        members[name] = f"({members[name]}) & ({text})" if name in members else text
+    return members
+
+
 def declared_facts(folder):
     """The exported declarations, and those that they refer to."""
     found, exports = {}, (folder / "exports.d.ts").read_text()
@@ -63,17 +72,19 @@ def declared_facts(folder):
     for file in sorted(folder.glob("*.d.ts"), key=lambda file: (file.name.split(".")[0] in public_files, file)):
         for kind, name, generic, base, body, other_kind, other_name, rest in DECLARATION.findall(file.read_text()):
             if kind:
-                found[name] = {kind: generic, **({"extends": base} if base else {}), **dict(member_facts(body))}
+                bases = re.sub(r", (?![^<]*>)", " & ", base)
+                found[name] = {kind: generic, **({"extends": bases} if bases else {}), **members_of(body)}
             else:
-                text = one_line(rest)
+                text = re.sub(r"^<T = any> =", "", one_line(rest))  # T is declared for all conditions
                 found[other_name] = {
                     other_kind: function_type(text) if other_kind == "function" else text.lstrip(":= ")
                 }
     lists = re.findall(r"export (?:type )?\{(.*?)\}", exports)
-    exported = {"Client", *re.findall(r"(?:type )?(\w+)", " ".join(lists))}
+    of_entry = re.findall(r"export declare \w+ (\w+)", (folder / "index.d.ts").read_text())
+    exported = {*of_entry, *re.findall(r"(?:type )?(\w+)", " ".join(lists))}
     for name in exported:  # a base class that isn't exported may be renamed
         if (base := found[name].get("extends")) in found and base not in exported:
-            found[name] = {**found[base], **found[name]}
+            found[name] = {key: text for key, text in found[base].items() if key != "class"} | found[name]
             del found[name]["extends"]
     wanted = set(exported)
     while more := set(re.findall(r"\b[A-Z]\w+", json.dumps([found[name] for name in wanted]))) & set(found) - wanted:
@@ -97,6 +108,8 @@ def condition(facts, name, member, text):
     """A statement that compiles if the declaration still holds."""
     if (name, CALL) in facts and member in (CALL, "interface"):
         return f"accept<{name}>(some<{facts[name, CALL]}>()); accept<{facts[name, CALL]}>(some<{name}>());"
+    if member == "interface" and name in GROWING:
+        return f"accept(some<{name}>());"
     if member in ("type", "interface"):
         is_open = all(key.endswith("?") for owner, key in facts if owner == name and key not in (member, "exported"))
         if member == "type":

@@ -1,4 +1,4 @@
-// Jetway's C++ client. Include this header; it needs C++17 and threads, and no other library.
+// The class Client. Programs include `jetway/jetway.h`, which has all names of the library.
 //
 //     jetway::Client client;
 //     client.serve("adder", [](const jetway::Envelope& asked) {
@@ -197,8 +197,6 @@ public:
     //
     // With a `callback`, run() or process() calls it with each message, one at a time, while the Subscription
     // lives. If the router ends such a subscription, Options::on_error gets the reason.
-    //
-    // Include `jetway/subscription.h` to name these types as `jetway::Subscription` and so on.
     [[nodiscard]] detail::Subscription subscribe(const std::string& filter,
                                          const detail::Subscribing& subscribing = {},
                                          std::function<void(const detail::TopicMessage&)> callback = {}) {

@@ -1,0 +1,75 @@
+// The types of createClient(). They declare all that the library has, and grow with it. The classes can't do that,
+// because TypeScript would refuse a program's subclass that has a new name already.
+
+// biome-ignore-all lint/suspicious/noExplicitAny: programs use data without a cast, unless they name its type
+
+import type { BaseClient, Call, Options, Serving } from "./client.js";
+import type { Envelope, Served } from "./envelope.js";
+import { type Failure, JetwayError } from "./error.js";
+import type { SubscribeOptions, TopicMessage } from "./subscriber.js";
+import type { Subscription } from "./topic_calls.js";
+
+/** A connection to Jetway's router. It opens at the first call, and again whenever it breaks. */
+export interface JetwayClient extends BaseClient {
+  serve(name: string, handler: (envelope: HandlerEnvelope) => unknown, options?: Serving): Promise<void>;
+
+  request<T = any>(destination: string, data?: unknown, options?: Call): Promise<ClientEnvelope<T>>;
+
+  requestAll<T = any>(destination: string, data?: unknown, options?: Call): Promise<ClientEnvelope<T>[]>;
+
+  /**
+   * Publishes a message, and never waits for subscribers. Awaiting it is optional: it limits a loop to the router's pace,
+   * and the first call for a name throws the router's refusal. Errors that nobody awaits go to `onError`.
+   */
+  publish(topic: string, data?: unknown): Promise<void>;
+
+  /** Resolves when the router has handled all that was published so far. close() does this, too. */
+  flush(options?: { timeout?: number }): Promise<void>;
+
+  /**
+   * Subscribes to the topics that match `filter`, such as `temp/*`. Iterate the result at once, or await it first to know
+   * that the router has accepted it. It goes on after a reconnect.
+   */
+  subscribe<T = any>(filter: string, options?: SubscribeOptions & { latest?: false }): Subscription<T> & PromiseLike<Subscription<T>>;
+
+  /** With `latest`, a message's `data` is null if the topic's value is gone. */
+  subscribe<T = any>(filter: string, options?: SubscribeOptions): LatestSubscription<T> & PromiseLike<LatestSubscription<T>>;
+}
+
+/** The options of createClient(). */
+export interface ClientOptions extends Options {
+  onError?(error: ClientError): void;
+}
+
+/** A `JetwayError` with all its fields. */
+export interface ClientError extends Failure {
+  /** False only if no handler has got the call, or ever will. Then a retry is safe. */
+  readonly mayHaveRun: boolean;
+}
+
+/** An `Envelope` with all its fields. */
+export interface ClientEnvelope<T = any> extends Envelope<T> {
+  error?: ClientError;
+}
+
+/** What a handler gets, with all its fields. */
+export interface HandlerEnvelope<T = any> extends Served<T> {
+  error?: ClientError;
+  /** The same text for all runs of one call. It is empty for a one-way message. */
+  callId: string;
+}
+
+/** A message of a subscription with `latest`. Check `gone` or `data` before you use the data. */
+export type LatestMessage<T = any> = (TopicMessage<T> & { gone: false }) | (TopicMessage<null> & { gone: true });
+
+/** A subscription with `latest`. */
+export interface LatestSubscription<T = any> extends Subscription<T | null> {
+  get(options?: { timeout?: number }): Promise<LatestMessage<T> | undefined>;
+  next(): Promise<IteratorResult<LatestMessage<T>>>;
+  [Symbol.asyncIterator](): AsyncIterableIterator<LatestMessage<T>>;
+}
+
+/** The same as `value instanceof JetwayError`, but TypeScript then knows all fields of the error. */
+export function isJetwayError(value: unknown): value is ClientError {
+  return value instanceof JetwayError;
+}
