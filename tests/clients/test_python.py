@@ -3,6 +3,7 @@
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import unittest
@@ -35,6 +36,10 @@ class Installed(TestCase):
         self.world.process("adder", sys.executable, "-c", service, env=environment)
         until(lambda: router.ways("adder"), 20, "the service")
         self.assertEqual([python("-c", request), python("-c", with_asyncio)], ["42\n", "42\n"])
+        topics, = (program for program in fragments if "client.subscribe(" in program)
+        display = self.world.process("topics", sys.executable, "-uc", topics, env=environment)
+        display.expected = (-signal.SIGTERM,)
+        until(lambda: "temp/hall 21.5 " in display.text(), 30, "the example's own value")
         to_the_router, = programs_in("clients/README.md")
         python("-c", request + "client = Client()\n" + to_the_router)
 

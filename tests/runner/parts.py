@@ -39,6 +39,10 @@ JOINED_SUITES = {
 }
 
 
+# The oldest and the newest Python, and the ways to configure asyncio: see tests/pythons/runtime.py.
+PYTHON_RUNTIMES = ("3.9", "3.9+uvloop", "3.14+eager+debug", "3.14+uvloop+eager", "3.15")
+
+
 def is_long_run():
     return bool(os.environ.get("JETWAY_LONG"))
 
@@ -95,6 +99,16 @@ def clients(root=ROOT, preset="release"):
     yield from (node_job(file, root, preset) for file in sorted(root.glob("clients/js/test/*.test.*js")))
     yield from python_files("clients/python/tests", root=root, preset=preset, PYTHONPATH=str(root / "clients/python"))
     yield from python_files("tests/clients", root=root, preset=preset)
+
+
+def in_runtime(runtime: str, job: Job) -> Job:
+    command = [sys.executable, "-B", ROOT / "tests/pythons/runtime.py", runtime, "python", *job.command[1:]]
+    return dataclasses.replace(job, name=f"{job.name} in Python {runtime}", command=command)
+
+
+def pythons(runtimes: tuple[str, ...], pattern: str, preset: str) -> Iterator[Job]:
+    jobs = python_files("clients/python/tests", pattern, preset=preset, PYTHONPATH=str(ROOT / "clients/python"))
+    return (in_runtime(runtime, job) for runtime in runtimes for job in jobs)
 
 
 def conformance(root=ROOT, preset="release"):
@@ -246,6 +260,7 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
         "compat": Part(folder("compat"), program + builds.released_programs(preset), Tier.CI, setup="--test"),
         "attacks": Part(folder("attacks"), drivers, Tier.CI, setup="--test"),
         "go": Part(folder("go"), program, Tier.CI),
+        "uvloop": Part(lambda: pythons(("system+uvloop",), "test_loops.py", preset), program, Tier.CI),
         "runner": Part(folder("runner"), [], Tier.CI, setup="--test"),
         "sanitized-parsers": Part(lambda: units("asan", f"({'|'.join(builds.PARSERS)})"), builds.SANITIZED_PARSERS,
                                   Tier.CI),
@@ -259,6 +274,8 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
                            setup="--ci"),
         "mutations": Part(lambda: units("release", "mutations"), builds.MUTATIONS, Tier.ALL, setup="--quick"),
         "joined": Part(lambda: joined(preset), program, Tier.ALL, mostly_waits=True, setup="--test"),
+        "pythons": Part(lambda: pythons(PYTHON_RUNTIMES, "test*.py", preset), program, Tier.ALL, mostly_waits=True,
+                        setup="--test"),
         "benchmarks": Part(lambda: [costs, python_job("tests/bench", "check_scripts.py")], builds.BENCHMARKS, Tier.ALL),
         "older-releases": Part(lambda: mixed_mesh(*OLDER_RELEASES), optimized + older, Tier.ALL),
         "released-tests": Part(released_tests, [*builds.drivers("release"), builds.TESTS_OF_LAST_RELEASE], Tier.ALL,
@@ -267,7 +284,7 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
         "cluster": Part(one(python_job("tests/cluster")), optimized, Tier.ALL),  # the files share a Docker engine
         "kubernetes": Part(one(python_job("tests/kubernetes")), builds.STATIC, Tier.ALL),
         "model-servers": Part(one(python_job("tests/model_servers")), optimized, Tier.ALL, setup="--test"),
-        "packages": Part(one(python_job("tests/packages")), [*builds.STATIC, last, *older[:3]], Tier.ALL),
+        "packages": Part(one(python_job("tests/packages")), [*builds.STATIC, last, *older[:4]], Tier.ALL),
         "static": Part(static, [*builds.STATIC, builds.STATIC_ARM64], Tier.ALL, mostly_waits=True),
         "arm64": Part(one(Job("arm64", ["scripts/test-arm64"], timeout=3 * HOUR)), [], Tier.ALL),
         "fuzz": Part(one(Job("fuzz targets", ["scripts/fuzz", "0"], timeout=3 * HOUR)), [], Tier.ALL),

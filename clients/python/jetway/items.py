@@ -64,9 +64,13 @@ class Encoder:
     def encode(self, value: Any) -> Item:
         try:
             item = [BYTES, value] if type(value) is bytes else [PACKED, self._pack(value), *self._buffers]
+        except ValueError as error:
+            if "too large" not in str(error):  # msgpack says so at 4 GiB
+                raise
+            item = []
         finally:
             self._buffers.clear()
-        if size_of(item) > ITEM_SIZE_MAX or len(item) > ARRAYS_MAX:
+        if not item or size_of(item) > ITEM_SIZE_MAX or len(item) > ARRAYS_MAX:
             raise JetwayError("too-large", f"a value may have 2 GiB, in at most {ARRAYS_MAX} arrays")
         return item
 
@@ -232,7 +236,7 @@ class ItemChannel(Channel, asyncio.BufferedProtocol):
 
     async def receive(self) -> dict[str, Any] | None:
         """Returns None at the end."""
-        await self.until(lambda: self._messages or self.heard_end)
+        await self.until(lambda: self._messages or self.heard_end or self._discards)
         if not self._messages:
             return None
         message, size = self._messages.popleft()
@@ -346,17 +350,26 @@ class ItemChannel(Channel, asyncio.BufferedProtocol):
                 return
             if self._unfilled:
                 raise ValueError("a message before the end of the last one")
-            for item in message["items"]:
-                for index in range(1, max(2, len(item))):
-                    if type(item[index]) is not bytes:
-                        size += item[index]
-                        if item[index] <= 0 or size > ITEM_SIZE_MAX + 2 * PART_SIZE_MAX:
-                            raise ValueError("a value of more than 2 GiB")
-                        item[index] = _Pages.allocate(item[index])
-                        self._unfilled.append(item[index])
+            following = [(item, index) for item in message["items"] for index in range(1, max(2, len(item)))
+                         if type(item[index]) is not bytes]
+            if any(item[index] <= 0 for item, index in following):
+                raise ValueError("a part without a size")
+            size += sum(item[index] for item, index in following)
+            if size > ITEM_SIZE_MAX + 2 * PART_SIZE_MAX:
+                self._refuse(message, size - len(body))
+                return
+            for item, index in following:
+                item[index] = _Pages.allocate(item[index])
+                self._unfilled.append(item[index])
             self._next, self._next_began = (message, size), self.moved_at
             self._wants_acks |= message.get("acks") is True
             self._fill(memoryview(b""))
+
+    def _refuse(self, message: dict[str, Any], size: int) -> None:
+        """Errors take the place of its items, and it is the last message. A broken call would look like a loss."""
+        error = msgpack.packb({"code": "too-large", "message": f"a value has {size} bytes, and may have 2 GiB"})
+        self._messages.append(({**message, "items": [[ERROR, error] for _ in message["items"]]}, 0))
+        self._discards = True
 
     def _fill(self, data: memoryview) -> None:
         if self._discards:

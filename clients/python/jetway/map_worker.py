@@ -179,6 +179,8 @@ class _Items:
         while self._waiting:
             key = ItemKey(self._map, next(self._indexes, None))
             try:
+                if self._waiting[0][0] == ERROR:  # the channel has refused it
+                    raise JetwayError(**decode(self._waiting.popleft()))
                 envelope: Any = Envelope(asked.source, asked.destination, "", asked.id, None, dict(self._headers),
                                          decode(self._waiting.popleft()), None, self._is_duplicate)
                 envelope._cancelled, envelope._attempt, envelope._call = self._cancelled, self._attempt, key

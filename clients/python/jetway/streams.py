@@ -148,7 +148,8 @@ async def _join(
     answer = loop.create_future()
     answer.add_done_callback(on_answer)
     engine.take_back()
-    request = core.request(destination, data, headers, time.monotonic(), deadline, answer, ticket=channel.router["address"])
+    request = core.request(destination, data, headers, time.monotonic(), deadline, answer,
+                           ticket=channel.router["address"])
     engine.proceed()
     late = JetwayError("timeout", f"no handler of {destination} began in time")
     timer = loop.call_later(deadline + 1 - time.monotonic(), channel.close, late)  # in case that the answer is no error

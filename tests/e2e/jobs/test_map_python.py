@@ -53,6 +53,14 @@ class Maps(MapMesh):
         with self.assertRaisesRegex(TypeError, "objects"):
             list(self.client().map("work", [np.array([object()])]))
 
+    def test_a_file_above_the_limit_of_a_worker_is_too_large(self):
+        self.work()
+        large = self.world.write("large", "")
+        os.truncate(large, 3 << 30)
+        done = self.at("hub", "map", "work", large, "--out", self.world.folder / "out")
+        self.fails(done, 1, "may have 2 GiB")
+        self.assertNotIn("lost", done.stderr)
+
     def test_an_endless_source_is_read_lazily_and_another_call_passes(self):
         self.work()
         source, client = itertools.count(), self.client()
