@@ -3,9 +3,7 @@
 
 x-jetway: &jetway
   image: ${JETWAY_IMAGE:-jetway}
-  build:
-    context: ../..
-    dockerfile: deploy/docker/Dockerfile
+  pull_policy: never  # no registry has this image
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
@@ -13,6 +11,7 @@ x-jetway: &jetway
 
 x-router: &router
   <<: *jetway
+  depends_on: [machine-a]  # only for the image
   healthcheck:
     test: ["CMD", "jetway", "status"]
     interval: 2s
@@ -31,6 +30,11 @@ x-service: &service
 services:
   machine-a:
     <<: *router
+    # Only one service may build the image, because builds of the same tag collide.
+    build:
+      context: ../..
+      dockerfile: deploy/docker/Dockerfile
+    depends_on: []
     environment: {JETWAY_MACHINE: machine-a}
     networks: [link-ab, link-ea]
     volumes:

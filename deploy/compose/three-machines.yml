@@ -6,9 +6,7 @@
 
 x-jetway: &jetway
   image: ${JETWAY_IMAGE:-jetway}
-  build:
-    context: ../..
-    dockerfile: deploy/docker/Dockerfile
+  pull_policy: never  # no registry has this image
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
@@ -16,6 +14,7 @@ x-jetway: &jetway
 
 x-router: &router
   <<: *jetway
+  depends_on: [machine-a]  # only for the image
   networks: [mesh]
   healthcheck:
     test: ["CMD", "jetway", "status"]
@@ -35,6 +34,11 @@ x-service: &service
 services:
   machine-a:
     <<: *router
+    # Only one service may build the image, because builds of the same tag collide.
+    build:
+      context: ../..
+      dockerfile: deploy/docker/Dockerfile
+    depends_on: []
     environment: {JETWAY_MACHINE: machine-a}
     volumes:
       - ./deployments/three-machines.yml:/etc/jetway/deployment.yml:ro

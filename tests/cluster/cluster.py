@@ -28,7 +28,7 @@ class Cluster:
         self.environment = {**engine.environment, "JETWAY_IMAGE": engine.image()}
         self._ids, self._up = {}, True
         engine.on_close(self.close)
-        self.compose("up", "--detach", "--no-build", *services)
+        self.compose("up", "--detach", *services)
 
     def compose(self, *arguments, **how):
         return run([*self.engine.compose, "--project-name", self.project, *self._files, *arguments],

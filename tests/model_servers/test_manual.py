@@ -142,11 +142,11 @@ class Ollama(ModelMesh):
     def await_server(self, machine):
         until(lambda: ":11434 " in self.mesh.network.run(machine, "ss", "-ltn"), PATIENCE, "Ollama", every=0.2)
 
-    def give_model(self, machine):
+    def give_model(self, machine, name=model):
         """It stands for `ollama pull`."""
         self.await_server(machine)
         self.world.write("Modelfile", f"FROM ./model.gguf\nPARAMETER num_predict {TOKENS}\nPARAMETER num_thread 1\n")
-        self.output(machine, f"ollama create {self.model}")
+        self.output(machine, f"ollama create {name}")
 
     def test_no_request_fails_while_one_server_restarts_and_one_lacks_the_model(self):
         agent, *_ = map(self.rent, ("first", "second", "third"))
@@ -159,6 +159,18 @@ class Ollama(ModelMesh):
         self.give_model("third")
         self.start_client()
         self.await_work("third")
+
+    def test_a_model_with_a_slash_passes_the_check_under_its_second_name(self):
+        copy = step_with("ollama cp")[1]
+        name = copy.split()[2]
+        self.rent("first")
+        self.give_model("first", name)
+        asked = self.output("first", f"curl --silent http://127.0.0.1:11434/v1/models/{name}")
+        self.assertEqual(asked, "404 page not found")
+        self.output("first", copy)
+        self.answers_curl()
+        question = step_with("curl http://qwen/v1/chat")[1].replace('"qwen3"', f'"{name}"')
+        self.assertEqual(json.loads(self.output("app", question))["model"], name)
 
     def test_without_the_check_a_server_that_lacks_the_model_gets_only_trials(self):
         self.rent("first")

@@ -9,6 +9,9 @@ CALLER = "until [ -e /run/enough ]; do jetway request render x --raw --timeout 5
 GPU_USER = """id && : <>/dev/gpu-render <>/dev/gpu-video && cp /bin/echo ~/program &&
 exec jetway serve probe --exec '~/program works'
 """
+TEMPORARY_USER = """exec jetway serve probe --files --exec 'cp /bin/stat "$TMPDIR/left-behind" &&
+"$TMPDIR/left-behind" --file-system --format %T "$JETWAY_IN" >"$JETWAY_OUT"'
+"""
 
 
 class AgentUnit(unittest.TestCase):
@@ -34,6 +37,20 @@ class AgentUnit(unittest.TestCase):
         system.write("/etc/jetway/agent.env", f"JETWAY_JOIN_TOKEN={token}\nJETWAY_AGENT_ARGS=-- sh /opt/start.sh\n")
         system.shell("systemctl start jetway-agent")
         self.wait_for("jetway request probe x | grep works")
+
+    def test_temporary_files_are_on_disk_and_go_after_a_kill(self):
+        system = self.system
+        system.write("/opt/start.sh", TEMPORARY_USER)
+        token = system.shell("""jetway init --address 127.0.0.1:9001; jetway policy probe pool
+                                jetway invite 'w-*' --ephemeral""").split()[-1]
+        system.write("/etc/jetway/agent.env", f"JETWAY_JOIN_TOKEN={token}\nJETWAY_AGENT_ARGS=-- sh /opt/start.sh\n")
+        system.shell("systemctl start jetway-agent")
+        self.assertEqual(system.shell("stat --file-system --format %T /tmp"), "tmpfs")  # as in Debian 13
+        self.assertEqual(system.shell("echo x | jetway map probe"), system.shell("stat --file-system --format %T /var"))
+        left = "find /var/tmp /var/lib/private -name left-behind -o -name 'jetway-files-*' | grep ."
+        self.assertTrue(system.succeeds(left))
+        system.shell("systemctl kill --signal KILL jetway-agent")
+        self.wait_for(f"! {left}")
 
     def test_every_job_is_answered_while_the_unit_restarts(self):
         system = self.system

@@ -8,6 +8,7 @@ services:
   hub:
     <<: *hardened
     image: jetway-agent
+    pull_policy: never
     command: run /state/deployment.yml --socket /state/hub.sock
     environment: {JETWAY_SOCKET: /state/hub.sock}
     volumes: ["hub:/state", "./mesh.yml:/mesh.yml:ro"]
@@ -25,6 +26,7 @@ services:
   sidecar:
     <<: *hardened
     image: jetway-agent
+    pull_policy: never
     command: agent --register web=http://127.0.0.1:8080 --slots 4 --drain-timeout 5s
     environment: {JETWAY_JOIN_TOKEN: "${WEB_TOKEN:-}"}
     network_mode: service:web

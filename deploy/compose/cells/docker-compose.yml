@@ -11,6 +11,7 @@ x-cell: &cell
 services:
   ingress:
     image: ${JETWAY_IMAGE:-jetway}
+    pull_policy: never  # no registry has this image
     build:
       context: ../../..
       dockerfile: deploy/docker/Dockerfile
