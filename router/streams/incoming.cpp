@@ -19,11 +19,12 @@ Incoming::Fresh Incoming::take(const Message& message, std::size_t room) {
     if (fresh.bytes.size() > room) {
         fresh = {fresh.bytes.first(room), false, fresh.bytes.size() - room};
     }
-    if (!fresh.bytes.empty() || fresh.end) {
+    received_ += fresh.bytes.size() + (fresh.end ? 1 : 0);
+    // After a change of path, the old one fills the gap piece by piece. It stays the same gap.
+    if (early_ && received_ >= *early_) {
         early_.reset();
         gap_ = false;
     }
-    received_ += fresh.bytes.size() + (fresh.end ? 1 : 0);
     unread_ += fresh.bytes.size();
     ended_ = fresh.end;
     return fresh;

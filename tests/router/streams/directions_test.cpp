@@ -178,6 +178,17 @@ TEST_SUITE("streams.incoming") {
                   {.sequence = 6, .bytes = "gh", .expected = "gh"}});
     }
 
+    TEST_CASE("a gap that a slower path fills piece by piece is told once") {
+        Incoming in;
+        take(in, {{.sequence = 6, .bytes = "gh", .gap = true},
+                  {.sequence = 0, .bytes = "ab", .expected = "ab"},
+                  {.sequence = 8, .bytes = "ij"},
+                  {.sequence = 2, .bytes = "cd", .expected = "cd"},
+                  {.sequence = 10, .bytes = "kl"},
+                  {.sequence = 4, .bytes = "efghijkl", .expected = "efghijkl"},
+                  {.sequence = 14, .bytes = "op", .gap = true}});
+    }
+
     TEST_CASE("what is over the window or the room is not taken") {
         Incoming in;
         take(in, {{.sequence = 0, .bytes = "abcd.", .expected = "abc"}}, 3);
