@@ -108,7 +108,9 @@ Incidents incidents_near(const Failure& call, const Timeline& timeline, const Pl
     Incidents near;
     bool is_recent = !plan.has_documented_times();
     for (const Incident& one : timeline.incidents()) {
-        const bool has_dead_route = is_for_good(one) && call.needs_every_instance &&
+        // An event takes such a route, and so does a call whose other instances are ejected.
+        const bool has_dead_route = is_for_good(one) &&
+                                    (call.needs_every_instance || call.has_open_breaker) &&
                                     call.sent - dead_route_time_max < one.end;
         if (one.begin <= call.ended && (call.sent < one.recovered || has_dead_route)) {
             near.push_back(&one);
