@@ -95,7 +95,8 @@ const std::vector<KeyTable>& tables() {
            "request](http-rules.md#timeouts) the status 504."},
           {"outage_timeout", "duration, 1s to 24h", "`streams.patience`",
            "How long an open connection to the service [waits for a "
-           "path](streams.md#outlast-an-outage)."},
+           "path](streams.md#outlast-an-outage). It also extends the 3 s that "
+           "[events](calls.md#events-for-every-instance) wait for a silent listener."},
           {"wait", "duration, 1s to 24h", "none",
            "How long the jobs of a [pool](jobs.md#options) wait while it has no worker."},
           {"lost_after", "duration, 1s to 24h", "`gossip.dead_after`",
@@ -106,8 +107,9 @@ const std::vector<KeyTable>& tables() {
            "How long each attempt at a pool's job may run."},
           {"job_memory", "size, at least 1MB", "128 × `limits.queue`",
            "How many bytes of a pool's jobs a caller's router keeps while they have a slot."},
-          {"spread", "`remote` or `all`", "`remote`",
-           "With `all`, a pool's jobs don't prefer the workers of their caller's machine."},
+          {"spread", "`remote`, `all` or `nearest`", "`remote`",
+           "With `all`, a pool's jobs don't prefer the workers of their caller's machine. With "
+           "`nearest`, they take the nearest free slot."},
           {"queries", "`queued` or `direct`", "`queued`",
            "With `direct`, a pool's servers get [queries](servers.md#a-chat-ui) without a slot."},
           {"domain", "a domain such as `web.example`", "none",

@@ -79,7 +79,7 @@ constexpr std::array<PolicyOption, 14> policy_options{{
     {"reruns", YamlNode::Kind::scalar, "a number such as `2`", true},
     {"run_timeout", YamlNode::Kind::scalar, "a duration such as `10m`", true},
     {"job_memory", YamlNode::Kind::scalar, "a size such as `4GiB`", true},
-    {"spread", YamlNode::Kind::scalar, "`remote` or `all`", true},
+    {"spread", YamlNode::Kind::scalar, "`remote`, `all` or `nearest`", true},
     {"queries", YamlNode::Kind::scalar, "`queued` or `direct`", true},
     {"domain", YamlNode::Kind::scalar, "a domain such as `web.example`"},
 }};

@@ -51,6 +51,7 @@ bool JobKeeper::on_tagged(Transit& transit, std::shared_ptr<base::Bytes>& body, 
                 envelope::RequestKey(transit.view.destination, transit.view.in_reply_to).hash())) {
             gate_.concluded().add(tag->job);
         }
+        owned_.on_answer(tag->job, transit.body.size());
         gate_.deliver(transit, *tag, 0, now);
     } else if (attempts_.admit(transit, *ticket, now)) {
         return true;

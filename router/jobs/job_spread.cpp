@@ -40,6 +40,11 @@ void JobSpread::on_ended(std::string_view machine, base::Duration job_time, base
     --state_of(machine).own_jobs;
     job_time_ = std::min((7 * usual_job_time(now) + job_time) / 8, long_job_time);
     measured_until_ = now + job_time_lifetime;
+    job_length_ = (7 * job_length_.value_or(job_time) + job_time) / 8;
+}
+
+base::Duration JobSpread::transfer_tolerance(base::Duration time_left) const {
+    return std::min(job_length_.value_or(long_job_time), time_left) / 4;
 }
 
 std::size_t JobSpread::on_load(std::string_view machine, Slots slots, base::Instant now) {
@@ -60,10 +65,10 @@ double JobSpread::load_of(std::string_view machine, base::Instant now) const {
            static_cast<double>(found->second.slots);
 }
 
-base::Instant JobSpread::wait_until(std::string_view machine, const std::vector<Candidate>& others,
-                                    Waiting waiting, base::Instant now) {
+base::Instant JobSpread::wait_until(std::string_view machine, double load,
+                                    const std::vector<Candidate>& others, Waiting waiting,
+                                    base::Instant now) {
     constexpr double rounding_error = 1e-6;
-    const double load = load_of(machine, now);
     const std::size_t own_slots = state_of(machine).slots;
     const base::Duration grant_timeout = usual_job_time(now) / 10;
     base::Instant until = waiting.since + job_wait_max;

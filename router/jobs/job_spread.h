@@ -7,10 +7,12 @@
 // Promises: a slot of an idle machine is used at once. A silent machine is awaited once,
 // for a tenth of the usual job's time, and at most half a second. A job that has waited for a second
 // takes any slot.
+// Left to WorkerPools: a machine that the job would reach much later than another one counts as full.
 #pragma once
 
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -22,6 +24,8 @@ namespace jetway::router {
 class JobSpread {
 public:
     static constexpr base::Duration job_wait_max = std::chrono::seconds(1);
+    // With this load, a machine gets a job only if the others have no slot for it.
+    static constexpr double last_choice_load = 0.999;
 
     struct Slots {
         std::uint32_t taken = 0;  // also by other callers
@@ -39,18 +43,23 @@ public:
     // These two count the jobs of this machine's programs.
     void on_sent(std::string_view machine);
     void on_ended(std::string_view machine, base::Duration job_time, base::Instant now);
+    void on_answer(std::size_t bytes) { answer_bytes_ = (answer_bytes_ + bytes) / 2; }
     // Returns how many slots other callers have there.
     std::size_t on_load(std::string_view machine, Slots slots, base::Instant now);
     void on_grant(std::string_view machine) { state_of(machine).awaited_since = base::never; }
 
     // False while the jobs are too short for any wait.
     bool is_on(base::Instant now) const;
+    std::size_t usual_answer_bytes() const { return answer_bytes_; }
+    // How much longer the transfer to a less busy machine may take.
+    base::Duration transfer_tolerance(base::Duration time_left) const;
     // For a machine that has a free slot.
     double load_of(std::string_view machine, base::Instant now) const;
     // Returns `now` if a slot at this machine shall be used, or else when to ask again.
     // `others` are the machines that could take the job, the nearest first.
-    base::Instant wait_until(std::string_view machine, const std::vector<Candidate>& others,
-                             Waiting waiting, base::Instant now);
+    base::Instant wait_until(std::string_view machine, double load,
+                             const std::vector<Candidate>& others, Waiting waiting,
+                             base::Instant now);
 
     // Returns true if nothing is left to remember.
     bool expire(base::Instant now);
@@ -74,6 +83,8 @@ private:
     std::map<std::string, Machine, std::less<>> machines_;
     base::Duration job_time_{};  // a moving average
     base::Instant measured_until_{};
+    std::optional<base::Duration> job_length_;  // the same average, without a limit or an expiry
+    std::size_t answer_bytes_ = 0;
 };
 
 }  // namespace jetway::router

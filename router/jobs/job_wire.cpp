@@ -201,7 +201,9 @@ void append_note(base::Bytes& to, const JobNote& note) {
         .number(static_cast<std::uint64_t>(note.verb))
         .number(note.id);
     packer.number(note.owner_incarnation).text(base::utf8_prefix(note.text, note_text_max));
-    if (!note.searched) {
+    if (note.padding > 0) {
+        packer.text(std::string(note.padding, ' '));
+    } else if (!note.searched) {
         note.running_ms ? packer.number(*note.running_ms) : packer.nil();
     } else {
         const auto& [ticket, request] = *note.searched;

@@ -99,6 +99,7 @@ struct JobNote {
     std::optional<std::pair<JobTicket, JobRequest>> searched{};  // for `search`
     std::optional<std::uint64_t> running_ms{};                   // not from routers before 0.5.0
     GrantNumber grant = 0;                                       // from the owner
+    std::size_t padding = 0;                                     // makes a `query` a probe
 };
 
 // A tag makes an envelope longer by less than this.

@@ -154,12 +154,31 @@ void OwnedJobs::begin_transfer(Transit& job, JobId id, const MachineEntry& machi
     SentAttempt& attempt = attempts_.at(id);
     const OwnedJob& owned = jobs_.at(attempt.ticket.job);
     attempt.is_in_transit = body_size_of(owned) > large_job_bytes;
+    transfer_times_.on_job_sent(machine.name, body_size_of(owned), now);
     attempt.transfer =
         peers_.begin_transfer(job, machine, bytes_.of(attempt.request.service),
                               static_cast<std::uint32_t>(owned.unreached.size()), now);
     if (body_size_of(owned) >= announced_bytes_min) {  // a later query could wait behind it
         announce(attempt, peers_, now);
         peers_.flush(now);
+    }
+}
+
+// Every router that owns jobs answers a query about an unknown id with `absent`.
+void OwnedJobs::measure(const MachineEntry& machine, std::size_t bytes, base::Instant now) {
+    const std::size_t padding = transfer_times_.probe_bytes(machine.name, bytes, now);
+    if (padding == 0) {
+        return;
+    }
+    const JobNote probe{
+        .id = peers_.new_id(), .text = std::string(JobNote::answer_query), .padding = padding};
+    transfer_times_.on_probe_sent(machine.name, probe.id, padding, now);
+    peers_.post({machine.name}, probe, now);
+}
+
+void OwnedJobs::on_answer(JobId job, std::size_t bytes) {
+    if (const auto found = jobs_.find(job); found != jobs_.end()) {
+        spread_of(found->second.request.service).on_answer(bytes);
     }
 }
 
@@ -195,6 +214,7 @@ void OwnedJobs::on_note(const JobPeer& from, const JobNote& note, base::Instant 
     }
     const auto found = attempts_.find(note.id);
     if (found == attempts_.end()) {
+        transfer_times_.on_reply(from.machine, note.id, now);
         if (note.owner_incarnation != 0) {
             peers_.post(from, {peers_.remembers(note.owner_incarnation) ? forget : disown, note.id},
                         now);

@@ -16,6 +16,7 @@
 #include "router/jobs/job_spread.h"
 #include "router/jobs/kept_answers.h"
 #include "router/jobs/recent_ids.h"
+#include "router/jobs/transfer_times.h"
 
 namespace jetway::router {
 
@@ -101,6 +102,10 @@ public:
     // Tells that machine again of the job for this grant. Returns false if there is none.
     bool claim_grant(std::string_view machine, GrantNumber grant, base::Instant now);
     JobSpread& spread_of(const std::string& pool) { return spreads_[pool]; }
+    const TransferTimes& transfer_times() const { return transfer_times_; }
+    // Probes the way to that machine for a job of this size, unless that was done lately.
+    void measure(const MachineEntry& machine, std::size_t bytes, base::Instant now);
+    void on_answer(JobId job, std::size_t bytes);
     void on_note(const JobPeer& from, const JobNote& note, base::Instant now);
     // This router could not pass the job on.
     void on_bounced(JobId attempt);
@@ -163,6 +168,7 @@ private:
 
     std::map<std::string, JobSpread> spreads_;  // by pool
     std::set<std::string> overdue_at_;          // machines, at the last review
+    TransferTimes transfer_times_;
     std::set<JobId> requeued_;
     std::set<JobId> withdrawn_;
     std::map<std::string, Totals> totals_;

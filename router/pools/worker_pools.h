@@ -236,6 +236,7 @@ private:
     JobSpread::Slots slots_here(const PoolWorkers& workers, std::string_view caller) const;
     JobSpread* spread_for(const Pool& pool, std::size_t job, base::Instant now);
     void answer_wants(Pool& pool, base::Instant now);
+    std::vector<const MachineEntry*> rivals_of(const Pool& pool, const MachineEntry& machine) const;
     bool awaits_idler_machine(Pool& pool, const MachineEntry& machine, std::size_t job,
                               base::Instant now);
     bool use_grant(Pool& pool, const Granted& grant, base::Instant now);

@@ -9,6 +9,8 @@ namespace jetway::router {
 
 namespace {
 
+using Spread = services::Policy::Spread;
+
 constexpr base::Duration unused_grant_lifetime = std::chrono::seconds(3);  // at the caller's router
 // A queue with so many wants takes none from a machine that this router doesn't know yet.
 constexpr std::size_t early_wants_max = 256;
@@ -321,6 +323,27 @@ JobSpread* WorkerPools::spread_for(const Pool& pool, std::size_t job, base::Inst
     return spread.is_on(now) ? &spread : nullptr;
 }
 
+// The other machines for whose slot a job may wait.
+std::vector<const MachineEntry*> WorkerPools::rivals_of(const Pool& pool,
+                                                        const MachineEntry& machine) const {
+    const PoolWorkers& workers = *pool.workers;
+    const Spread kind = workers.service()->policy->spread();
+    const auto may_have_slot = [&pool](const std::string& name) {
+        return !pool.is_closed(name) && !pool.declined.contains(name) &&
+               (!pool.asked.is_full(name) ||
+                std::ranges::count(pool.granted, name, &Granted::machine) > 0);
+    };
+    std::vector<const MachineEntry*> rivals;
+    for (const MachineEntry* other : workers.machines()) {
+        if (other != &machine && workers.has_good_worker(*other) &&
+            (kind != Spread::nearest || other->distance < machine.distance) &&
+            (other->self ? kind == Spread::all : may_have_slot(other->name))) {
+            rivals.push_back(other);
+        }
+    }
+    return rivals;
+}
+
 // True if the job shall not take a free slot of this machine yet.
 bool WorkerPools::awaits_idler_machine(Pool& pool, const MachineEntry& machine, std::size_t job,
                                        base::Instant now) {
@@ -328,31 +351,48 @@ bool WorkerPools::awaits_idler_machine(Pool& pool, const MachineEntry& machine, 
     if (spread == nullptr) {
         return false;
     }
-    const PoolWorkers& workers = *pool.workers;
-    const bool counts_self = !workers.service()->policy->prefers_own_machine;
-    if (counts_self) {
-        spread->on_load(options_.machine, slots_here(workers, options_.machine), now);
+    const Spread kind = pool.workers->service()->policy->spread();
+    if (kind == Spread::all) {
+        spread->on_load(options_.machine, slots_here(*pool.workers, options_.machine), now);
+    } else if (machine.self) {
+        return false;
     }
-    const double load = machine.self && !counts_self ? 0 : spread->load_of(machine.name, now);
-    if (load <= 0 || load >= pool.held_load) {
+    const WaitingQueue::Entry& entry = pool.unbound.entries()[job];
+    const std::size_t bytes = entry.body->size() + spread->usual_answer_bytes();
+    const base::Duration tolerance = spread->transfer_tolerance(entry.transit.expires - now);
+    const bool is_large = kind != Spread::nearest && TransferTimes::may_exceed(bytes, tolerance);
+    double load =
+        kind == Spread::nearest ? JobSpread::last_choice_load : spread->load_of(machine.name, now);
+    if (!is_large && kind != Spread::nearest && (load <= 0 || load >= pool.held_load)) {
         return load > 0;
     }
-    const auto may_have_slot = [&pool](const std::string& name) {
-        return !pool.is_closed(name) && !pool.declined.contains(name) &&
-               (!pool.asked.is_full(name) ||
-                std::ranges::count(pool.granted, name, &Granted::machine) > 0);
-    };
-    std::vector<JobSpread::Candidate> others;
-    for (const MachineEntry* other : workers.machines()) {
-        if (other != &machine && workers.has_good_worker(*other) &&
-            (other->self ? counts_self : may_have_slot(other->name))) {
-            others.push_back({other->name, other->self || pool.asked.has_asked(other->name)});
+    std::vector<const MachineEntry*> rivals = rivals_of(pool, machine);
+    if (is_large && !rivals.empty()) {
+        const TransferTimes& times = keeper_.owned().transfer_times();
+        const auto time_to = [&](const MachineEntry* one) {
+            return times.estimate(one->name, bytes, now);
+        };
+        const base::Duration own = time_to(&machine);
+        const base::Duration least = std::min(own, time_to(std::ranges::min(rivals, {}, time_to)));
+        std::erase_if(rivals, [&](const auto* one) { return time_to(one) > least + tolerance; });
+        if (own > least + tolerance) {
+            load = JobSpread::last_choice_load;
+        } else if (!machine.self && machine.owns_jobs() && !times.is_measured(machine.name, now)) {
+            keeper_.owned().measure(machine,
+                                    std::min<std::size_t>(bytes, options_.terminal.max_frame), now);
+            wake_at(now + 2 * JobPeers::room_check_interval);
+            return true;
         }
     }
-    const base::Instant until = spread->wait_until(
-        machine.name, others, {pool.unbound.size(), pool.unbound.entries()[job].since}, now);
+    std::vector<JobSpread::Candidate> others;
+    others.reserve(rivals.size());
+    for (const MachineEntry* other : rivals) {
+        others.push_back({other->name, other->self || pool.asked.has_asked(other->name)});
+    }
+    const base::Instant until =
+        spread->wait_until(machine.name, load, others, {pool.unbound.size(), entry.since}, now);
     if (until > now) {
-        pool.held_load = load;
+        pool.held_load = std::min(pool.held_load, load);
         wake_at(until);
     }
     return until > now;

@@ -44,6 +44,8 @@ constexpr std::array<OutageTime, 4> outage_times = {{
 // fields of a signed record. So each newer option travels as a split that the next word clears.
 constexpr std::string_view wrapper_begin = " split=";
 constexpr std::string_view wrapper_end = ":1 split=";
+// Routers of 0.5.0 unwrap `spread`, and would ignore a whole policy with the value `nearest`.
+constexpr std::string_view wire_spread_option = "spread2";
 
 std::string newer_options(const Policy& policy, std::string_view before, std::string_view after) {
     std::string text;
@@ -64,6 +66,9 @@ std::string newer_options(const Policy& policy, std::string_view before, std::st
     if (!policy.prefers_own_machine) {
         add("spread", "all");
     }
+    if (policy.prefers_nearest_machine) {
+        add(before == wrapper_begin ? wire_spread_option : "spread", "nearest");
+    }
     if (policy.has_direct_queries) {
         add("queries", "direct");
     }
@@ -73,7 +78,7 @@ std::string newer_options(const Policy& policy, std::string_view before, std::st
 std::string with_unwrapped_options(std::string_view text) {
     std::string plain(text);
     for (const char* option : {"outage_timeout=", "wait=", "lost_after=", "reruns=", "run_timeout=",
-                               "job_memory=", "spread=", "queries="}) {
+                               "job_memory=", "spread=", "spread2=", "queries="}) {
         const std::size_t begin = plain.find(std::string(wrapper_begin) + option);
         if (const std::size_t end = plain.find(wrapper_end, begin); end != std::string::npos) {
             plain.erase(end, wrapper_end.size());
@@ -208,12 +213,13 @@ std::string Policy::wire_text() const {
     rest.outage_timeout = rest.wait = rest.lost_after = rest.run_timeout = {};
     rest.job_memory = rest.reruns = 0;
     rest.prefers_own_machine = true;
-    rest.has_direct_queries = false;
+    rest.has_direct_queries = rest.prefers_nearest_machine = false;
     const std::size_t options_at = Policy{.kind = kind, .key = key, .header = header}.text().size();
     return rest.text().insert(options_at, newer_options(*this, wrapper_begin, wrapper_end));
 }
 
 Result<void> Policy::set(std::string_view option, std::string_view value) {
+    option = option == wire_spread_option ? "spread" : option;
     if (kind != Kind::pool && !value.empty() &&
         (option == "wait" || option == "lost_after" || option == "reruns" ||
          option == "run_timeout" || option == "job_memory" || option == "spread" ||
@@ -280,10 +286,11 @@ Result<void> Policy::set(std::string_view option, std::string_view value) {
         }
         job_memory = value.empty() ? 0 : *size;
     } else if (option == "spread") {
-        if (!value.empty() && value != "all" && value != "remote") {
-            return base::Error{"EINVAL",
-                               "`spread` is `remote` or `all`, not " + base::in_quotes(value)};
+        if (!value.empty() && value != "all" && value != "remote" && value != "nearest") {
+            return base::Error{"EINVAL", "`spread` is `remote`, `all` or `nearest`, not " +
+                                             base::in_quotes(value)};
         }
+        prefers_nearest_machine = value == "nearest";
         prefers_own_machine = value != "all";
     } else if (option == "queries") {
         if (!value.empty() && value != "direct" && value != "queued") {
@@ -324,7 +331,7 @@ Result<Policy> parse_policy(std::string_view text, Policy otherwise) {
             otherwise.wait = otherwise.lost_after = otherwise.run_timeout = {};
             otherwise.job_memory = otherwise.reruns = 0;
             otherwise.prefers_own_machine = true;
-            otherwise.has_direct_queries = false;
+            otherwise.has_direct_queries = otherwise.prefers_nearest_machine = false;
         }
         if (otherwise.kind == Policy::Kind::sticky && !read_key(next_part(rest, " "), otherwise)) {
             return bad(text);

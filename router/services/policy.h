@@ -22,13 +22,14 @@
 //   rules=x-beta=yes:version=v2    some requests go elsewhere (rules.h)
 //   breaker=errors:5     instances that fail are left out for a while (breaker.h)
 //   timeout=5s           a request that isn't answered in time ends with the error `timeout`
-//   outage_timeout=15m         an open byte stream waits this long for a path
+//   outage_timeout=15m         an open byte stream waits this long for a path, and events for a listener
 //   wait=10m             a pool's jobs wait this long while it has no worker
 //   lost_after=2m        a pool's worker may be unreachable this long before its jobs are lost
 //   reruns=2             a pool's job goes to another worker this often, if its own is lost
 //   run_timeout=10m      an attempt at a pool's job is lost when it has run this long
 //   job_memory=4GiB      a caller's router keeps this much of a pool's jobs that have a slot
 //   spread=all           a pool's jobs don't prefer the workers of their caller's machine
+//   spread=nearest       they take the nearest free slot, however busy its machine is
 //   queries=direct       a pool's servers get lists of models and health checks without a slot
 //   domain=web.example   the service has this name in DNS, too
 //   retry=attempts:3,budget:20%    a refused connection goes to another instance
@@ -80,6 +81,7 @@ struct Policy {
         pool
     };
     enum class Key : std::uint8_t { none, uname, source, header, cookie };
+    enum class Spread : std::uint8_t { remote, all, nearest };
 
     Kind kind = Kind::nearest;
     Key key = Key::none;   // for `sticky`
@@ -98,7 +100,13 @@ struct Policy {
     std::uint64_t job_memory = 0;  // zero: 128 times the setting `limits.queue`
     bool prefers_own_machine = true;
     bool has_direct_queries = false;
+    bool prefers_nearest_machine = false;
 
+    Spread spread() const {
+        return prefers_nearest_machine ? Spread::nearest
+               : prefers_own_machine   ? Spread::remote
+                                       : Spread::all;
+    }
     bool has_attempt_limits() const { return run_timeout > base::Duration{} || job_memory > 0; }
     bool has_job_options() const {
         return wait > base::Duration{} || lost_after > base::Duration{} || reruns > 0;

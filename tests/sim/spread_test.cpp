@@ -64,7 +64,88 @@ struct FarFarm : Scenario {
     std::map<HostId, Program> programs;
 };
 
+// The caller at machine 0 has a near worker at machine 1, and a far one at machine 2.
+struct TwoSites : Scenario {
+    static Topology pair(std::uint32_t far_bandwidth) {
+        Topology topology = linked(3, {{1, 0}, {2, 0}});
+        topology.links[1].latency = 20ms;
+        topology.links[1].bandwidth = far_bandwidth;
+        return topology;
+    }
+
+    TwoSites(std::uint32_t far_bandwidth, int near_slots, const std::string& policy = "pool")
+        : Scenario(pair(far_bandwidth)) {
+        pass(10s);
+        world.ask(0, {.name = "policy", .texts = {{"service", "ocr"}, {"policy", policy}}});
+        for (HostId host = 0; host < world.hosts(); ++host) {
+            Program::Events events{.on_finished = [](auto&&...) {}};
+            events.on_job = [this, host](const Program::Job&) {
+                ++shares.at(host - 1);
+                return job_time;
+            };
+            Program& program =
+                programs.try_emplace(host, world, host, host + 1, events).first->second;
+            if (host > 0) {
+                program.serve("ocr", host == 1 ? near_slots : 8);
+            }
+        }
+        pass(5s);
+    }
+
+    // Returns how many have failed.
+    int run(int jobs, std::size_t bytes, base::Duration interval, base::Duration timeout) {
+        int answered = 0;
+        for (int job = 0; job < jobs; ++job) {
+            programs.at(0).request(
+                {.destination = "ocr", .number = ++submitted, .padding = bytes, .timeout = timeout},
+                [&](const base::Error& error) { answered += error.code.empty() ? 1 : 0; });
+            pass(interval);
+        }
+        pass(timeout + 1s);
+        return jobs - answered;
+    }
+
+    base::Duration job_time = 1s;
+    Shares shares{0, 0};
+    std::uint64_t submitted = 0;
+    std::map<HostId, Program> programs;
+};
+
+constexpr std::uint32_t slow = 250'000;  // bytes a second
+
 TEST_SUITE("sim.spread") {
+    TEST_CASE("large jobs stay off a slow link while a near worker is free") {
+        TwoSites sites(slow, 8);
+        CHECK(sites.run(20, 2'000'000, 300ms, 5s) == 0);
+        CHECK(sites.shares == Shares{20, 0});
+    }
+
+    TEST_CASE("large jobs spread over a fast link, and small ones over a slow link") {
+        for (const bool is_large : {false, true}) {
+            TwoSites sites(is_large ? 0 : slow, 8);
+            sites.job_time = 3s;
+            CHECK(sites.run(20, is_large ? 500'000 : 100, 300ms, 30s) == 0);
+            CHECK(sites.shares[1] >= 8);
+        }
+    }
+
+    TEST_CASE("large jobs take a slow link when the near worker is full") {
+        TwoSites sites(slow, 1);
+        sites.job_time = 30s;
+        CHECK(sites.run(3, 2'000'000, 300ms, 100s) == 0);
+        CHECK(sites.shares == Shares{1, 2});
+    }
+
+    TEST_CASE("with spread=nearest, the nearest machine fills first") {
+        FarFarm farm({8, 8, 8}, "pool spread=nearest");
+        for (int job = 0; job < 12; ++job) {
+            farm.submit();
+            farm.pass(100ms);
+        }
+        CHECK(farm.all_begin_within(1s));
+        CHECK(farm.shares == Shares{8, 4, 0});
+    }
+
     TEST_CASE("long jobs spread evenly, however fast they come, also from several callers") {
         for (const HostId callers : {1U, 3U}) {
             for (const int interval : {0, 3, 20, 100, 400, 1'500}) {

@@ -84,6 +84,12 @@ TEST_SUITE("balance.policy") {
         CHECK(parse_policy("run_timeout= job_memory=", policy)->text() == "pool");
         CHECK(parse_policy(parse_policy("pool spread=all")->wire_text())->text() ==
               "pool spread=all");
+        CHECK(parse_policy(parse_policy("pool spread=nearest")->wire_text())->text() ==
+              "pool spread=nearest");
+        // 0.5.0 refuses a whole policy whose `spread` it doesn't know.
+        CHECK(parse_policy("pool spread=nearest")->wire_text().find("spread=") ==
+              std::string::npos);
+        CHECK(parse_policy("spread=", *parse_policy("pool spread=nearest"))->text() == "pool");
         CHECK_FALSE(parse_policy("pool spread=yes"));
         CHECK(parse_policy(parse_policy("pool queries=direct")->wire_text())->text() ==
               "pool queries=direct");
