@@ -97,11 +97,19 @@ void FlowControl::on_backlog_grown(const Connection& to, const std::string& name
 
 void FlowControl::hold_for_link(const Neighbour& to, Transit& transit, base::Instant now) {
     senders_.hold(transit, reason_of(links_, {to.id, {}}, now), now);
-    base::Instant& stalls_at = links_.at({to.id, {}}).stalls_at;
-    if (stalls_at == base::never && to.session.numbered() &&
-        delays_other_listeners(transit, destinations_.table(), to.id)) {
-        stalls_at = now + listener_stall_timeout;
+    if (to.session.numbered() && delays_other_listeners(transit, destinations_.table(), to.id)) {
+        Congestion& link = links_.at({to.id, {}});
+        const base::Duration timeout = stall_timeout_for(transit);
+        link.silent_since = std::min(link.silent_since, now);
+        if (timeout > link.stalled_for) {
+            link.stall_timeout = std::min(timeout, link.stall_timeout.value_or(timeout));
+        }
     }
+}
+
+base::Duration FlowControl::stall_timeout_for(const Transit& event) const {
+    const std::string_view service = envelope::split_address(event.view.destination).service;
+    return stall_timeout_of(destinations_.table().service(service), options_.hold_timeout);
 }
 
 void FlowControl::on_progress(Congestion& congestion, const QueueState& state, base::Instant now) {
@@ -133,16 +141,18 @@ void FlowControl::review(Congestions& among, base::Instant now) {
             on_progress(congestion, state, now);
         }
         if (state.is_short ||
-            (congestion.is_stalled ? has_moved
+            (congestion.is_stalled() ? has_moved
                                    : now >= congestion.renewed + options_.hold_timeout)) {
             senders_.end(congestion.reason, now);
             one = among.erase(one);
             continue;
         }
-        if (has_moved && congestion.stalls_at != base::never) {
-            congestion.stalls_at = now + listener_stall_timeout;
+        if (has_moved && congestion.silent_since != base::never) {
+            congestion.silent_since = now;
         }
-        if (now >= congestion.stalls_at && !std::exchange(congestion.is_stalled, true)) {
+        if (congestion.stall_timeout && now >= congestion.stalls_at()) {
+            congestion.stalled_for = *congestion.stall_timeout;
+            congestion.stall_timeout.reset();
             senders_.end(congestion.reason, now);
         }
         if (congestion.room > (now >= congestion.allow_at ? 0 : options_.low_mark() / 4)) {
@@ -155,28 +165,33 @@ void FlowControl::review(Congestions& among, base::Instant now) {
 
 // Listeners of events.
 
-// A listener can stall only if the service has others.
+// A listener can stall only if the service has others. Its connection has one queue for all its
+// names, so the longest timeout counts there.
 void FlowControl::on_event_queued(const Connection& to, const ServiceEntry& service,
                                   base::Instant now) {
     for (const std::string& name : {std::string(), service.name}) {
         const auto found = services_.find({to.terminal.id(), name});
-        if (found != services_.end() && found->second.stalls_at == base::never &&
+        if (found != services_.end() && !found->second.is_stalled() &&
             std::ranges::count_if(service.offers, listens) > 1) {
-            found->second.stalls_at = now + listener_stall_timeout;
+            Congestion& queue = found->second;
+            const base::Duration timeout = stall_timeout_of(&service, options_.hold_timeout);
+            queue.silent_since = std::min(queue.silent_since, now);
+            queue.stall_timeout = std::max(timeout, queue.stall_timeout.value_or(timeout));
         }
     }
 }
 
 bool FlowControl::is_stalled(TerminalId client, const std::string& name) const {
     const auto found = services_.find({client, name});
-    return (found != services_.end() && found->second.is_stalled) ||
+    return (found != services_.end() && found->second.is_stalled()) ||
            (!name.empty() && is_stalled(client));
 }
 
 bool FlowControl::is_stalled(const Neighbour& next, Transit& transit) {
     if (const auto link = links_.find({next.id, {}});
-        link != links_.end() && link->second.is_stalled) {
-        return delays_other_listeners(transit, destinations_.table(), next.id);
+        link != links_.end() && link->second.is_stalled()) {
+        return delays_other_listeners(transit, destinations_.table(), next.id) &&
+               stall_timeout_for(transit) <= link->second.stalled_for;
     }
     return held_.is_stalled(transit);
 }
@@ -282,9 +297,9 @@ base::Instant FlowControl::next_deadline() const {
     base::Instant next = held_.next_deadline();
     for (const Congestions* among : {&services_, &links_}) {
         for (const auto& [id, congestion] : *among) {
-            if (!congestion.is_stalled) {
+            next = std::min(next, congestion.stalls_at());
+            if (!congestion.is_stalled()) {
                 next = std::min({next, congestion.renewed + options_.hold_timeout,
-                                 congestion.stalls_at,
                                  congestion.room > 0 ? congestion.allow_at : base::never});
             }
         }

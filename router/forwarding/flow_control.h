@@ -8,8 +8,8 @@
 // A queue is that of a link, that of a client's connection, or the backlog of one name in a client.
 //
 // A listener of events is *stalled* if its queue, or one on the way to it, makes no progress for
-// `listener_stall_timeout` while the other listeners wait. Nobody is held for it then, and it gets no copies
-// until there is progress.
+// its service's stall_timeout_of() while the other listeners wait. Nobody is held for it then, and it
+// gets no copies until there is progress.
 //
 // Promises: a hold ends after limits.hold_timeout without progress.
 // Left to others: HeldSenders tells the senders. HeldDestinations keeps the envelopes for which the
@@ -19,6 +19,7 @@
 #include <compare>
 #include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -139,13 +140,20 @@ private:
         base::Instant since{};
         base::Instant renewed{};         // limits.hold_timeout counts from here
         base::Instant repeated{};        // the HOLDs to routers
-        base::Instant stalls_at = base::never;  // of a listener that others wait for
-        std::uint64_t progress = 0;             // at the last review
-        std::uint64_t drained = 0;              // the same
-        std::size_t room = 0;                   // that the senders have not been allowed yet
+        std::uint64_t progress = 0;  // at the last review
+        std::uint64_t drained = 0;   // the same
+        std::size_t room = 0;        // that the senders have not been allowed yet
         std::uint64_t passed_since = 0;
         base::Instant allow_at{};
-        bool is_stalled = false;
+        // These three are for a queue that leads to a listener for which others wait.
+        base::Instant silent_since = base::never;
+        std::optional<base::Duration> stall_timeout{};  // the next one that will end
+        base::Duration stalled_for{};                   // the last one that has ended
+
+        bool is_stalled() const { return stalled_for > base::Duration{}; }
+        base::Instant stalls_at() const {
+            return stall_timeout ? silent_since + *stall_timeout : base::never;
+        }
     };
     // A link, a client's connection, or a client with a name.
     using QueueId = std::pair<std::uint32_t, std::string>;
@@ -164,6 +172,7 @@ private:
     void review(Congestions& among, base::Instant now);
     void on_progress(Congestion& congestion, const QueueState& state, base::Instant now);
     void hold_for_link(const Neighbour& to, Transit& transit, base::Instant now);
+    base::Duration stall_timeout_for(const Transit& event) const;
     bool held_everywhere(const std::string& service) const;
 
     const terminal::Options& options_;

@@ -93,7 +93,7 @@ HeldDestinations::Keeping HeldDestinations::keep(Transit& transit, base::Instant
     senders_.hold(transit, held->reason, now);
     if (held->stalls_at == base::never &&
         delays_other_listeners(transit, destinations_.table(), 0)) {
-        held->stalls_at = now + listener_stall_timeout;
+        held->stalls_at = now + stall_timeout_of(service, options_.hold_timeout);
     }
     return Keeping::waits;
 }
@@ -146,8 +146,10 @@ void HeldDestinations::on_hold(const Neighbour& by, std::string_view destination
         senders_.allow(held->reason, allowance - (must_shrink ? allowance / 4 : 0), now);
         held->next_slice = now;
         held->is_stalled = false;
-        held->stalls_at =
-            held->stalls_at != base::never ? now + listener_stall_timeout : base::never;
+        if (held->stalls_at != base::never) {
+            held->stalls_at = now + stall_timeout_of(destinations_.table().service(address.service),
+                                                     options_.hold_timeout);
+        }
     }
     held->ending = false;
 }

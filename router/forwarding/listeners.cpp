@@ -35,6 +35,12 @@ std::vector<std::string_view> listening_machines(const Destination& to, const Ro
     return machines;
 }
 
+base::Duration stall_timeout_of(const ServiceEntry* service, base::Duration hold_timeout) {
+    const base::Duration wanted =
+        service != nullptr ? service->policy->outage_timeout : base::Duration{};
+    return std::max(listener_stall_timeout, std::min(wanted, hold_timeout * 9 / 10));
+}
+
 bool listens(const Offer& offer) {
     return offer.takes == Takes::envelopes && offer.health != envelope::Health::detached;
 }

@@ -19,6 +19,8 @@ std::vector<std::string_view> listening_machines(const Destination& to, const Ro
 
 // The other listeners wait for so long for one that makes no progress.
 constexpr base::Duration listener_stall_timeout = std::chrono::seconds(3);
+// A service's `outage_timeout` extends that time, but it ends before `limits.hold_timeout` does.
+base::Duration stall_timeout_of(const ServiceEntry* service, base::Duration hold_timeout);
 
 bool listens(const Offer& offer);
 // True if the envelope is an event that also has a listener whose way doesn't lead over the link.

@@ -32,7 +32,8 @@ struct SlowMesh : Scenario {
     // Its handlers take `time`, except for the number 0.
     Program& program(HostId host, const std::string& name, Time time = {},
                      Program::Events events = {}) {
-        events.on_job = [this, host, time](const Program::Job& job) {
+        events.on_job = [this, host, name, time](const Program::Job& job) {
+            ++handled[{host, name}];
             arrivals[host].push_back(world.now());
             numbers.push_back(job.number);
             return job.number == 0 ? Time() : time;
@@ -46,14 +47,15 @@ struct SlowMesh : Scenario {
         return added;
     }
 
-    // Sends one message after the other, each within the default timeout.
-    void flood(Program& sender, const std::string& to, std::size_t size, Time pause, int count) {
-        sender.send({.destination = to, .number = 1, .padding = size, .timeout = Time(5'000)},
+    // Sends one message after the other, each within its timeout.
+    void flood(Program& sender, const std::string& to, std::size_t size, Time pause, int count,
+               Time timeout = Time(5'000)) {
+        sender.send({.destination = to, .number = 1, .padding = size, .timeout = timeout},
                     [=, this, &sender](const base::Error& error) {
                         ++(error.code.empty() ? sends : errors["send " + error.code]);
                         if (count > 1) {
                             world.at(world.now() + pause, [=, this, &sender] {
-                                flood(sender, to, size, pause, count - 1);
+                                flood(sender, to, size, pause, count - 1, timeout);
                             });
                         }
                     });
@@ -81,6 +83,7 @@ struct SlowMesh : Scenario {
 
     std::list<Program> programs;
     std::map<HostId, std::vector<base::Instant>> arrivals;
+    std::map<std::pair<HostId, std::string>, int> handled;
     std::map<std::string, std::size_t> errors;
     std::vector<std::uint64_t> numbers;  // in the order of their arrival
     std::size_t sends = 0;
@@ -199,6 +202,45 @@ TEST_SUITE("sim.backpressure") {
             CHECK(mesh.errors["overloaded"] > 0);
             CHECK(mesh.errors["send overloaded"] == 0);
         }
+    }
+
+    TEST_CASE("with an outage_timeout, events wait for a listener, and other services don't") {
+        for (const milliseconds handler_time : {milliseconds(0), milliseconds(200)}) {
+            SlowMesh mesh;
+            mesh.program(2, "video", handler_time);
+            mesh.program(3, "video");
+            mesh.world.ask(0, {.name = "policy",
+                               .texts = {{"service", "video"}, {"policy", "outage_timeout=20s"}}});
+            mesh.program(2, "audio");
+            mesh.program(0, "audio");
+            mesh.flood(mesh.program(0, "microphone"), "audio@**", 20'000, milliseconds(50), 400);
+            mesh.flood(mesh.program(0, "camera"), "video@**", 20'000, milliseconds(50), 200,
+                       seconds(60));
+            mesh.pass(seconds(2));
+            mesh.world.stall(1, true, true);
+            mesh.pass(seconds(9));
+            mesh.world.mend(1);
+            mesh.pass(seconds(60));
+            CHECK(mesh.arrivals[3].size() == 200);
+            CHECK(mesh.errors["overloaded"] > 0);  // of `audio`
+            CHECK(mesh.handled[{2, "video"}] == 200);
+            CHECK(mesh.longest_gap_at(0) < milliseconds(4'100));
+        }
+    }
+
+    TEST_CASE("events wait for a vanished listener no longer than their outage_timeout") {
+        SlowMesh mesh;
+        mesh.program(2, "video");
+        mesh.program(3, "video");
+        mesh.world.ask(0, {.name = "policy",
+                           .texts = {{"service", "video"}, {"policy", "outage_timeout=7s"}}});
+        mesh.flood(mesh.program(0, "camera"), "video@**", 20'000, milliseconds(50), 1'000,
+                   seconds(60));
+        mesh.pass(seconds(5));
+        mesh.world.stall(1, true, true);
+        mesh.pass(seconds(25));
+        CHECK(mesh.longest_gap_at(3) > seconds(5));
+        CHECK(mesh.longest_gap_at(3) < milliseconds(8'100));
     }
 
     TEST_CASE("events wait for a stalled link that leads to all listeners") {
