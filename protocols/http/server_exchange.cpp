@@ -7,6 +7,7 @@ namespace jetway::http {
 std::optional<std::string> ServerExchange::from_client(std::string_view bytes) {
     if (method_.empty()) {
         method_ = bytes.substr(0, std::min<std::size_t>(bytes.find(' '), 16));
+        beginning_ = bytes.substr(0, 64);
         response_.emplace(method_, SIZE_MAX);
     }
     if (!response_ || status() == 101) {

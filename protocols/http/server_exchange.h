@@ -20,6 +20,8 @@ public:
     void from_server(std::string_view bytes);
     void on_server_end();
 
+    // The first bytes of the request, such as `GET /health HTTP/1.1`.
+    const std::string& beginning() const { return beginning_; }
     bool only_reads() const { return method_ == "GET" || method_ == "HEAD"; }
     // That of the final response, or 0.
     unsigned status() const {
@@ -35,6 +37,7 @@ private:
     ProxySession request_;
     bool rewrites_;
     std::string method_;
+    std::string beginning_;
     std::optional<ResponseReader> response_;  // only for HTTP/1
 };
 

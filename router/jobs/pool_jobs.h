@@ -38,6 +38,7 @@ struct PoolJob {
     std::uint64_t job_id = 0;   // of one that is watched, if its router owns it
     base::Instant overdue_at = base::never;  // by the `run_timeout` of its pool
     bool is_hung = false;                    // long after its time, the handler still has it
+    bool is_query = false;                   // see router/table/queries.h
     base::Duration renewed_after{};          // its age at the last RENEW
 
     base::Duration running_time(base::Instant now) const { return now - began - renewed_after; }

@@ -5,6 +5,7 @@
 #include "router/calls/in_flight.h"
 #include "router/jobs/job_peers.h"
 #include "router/pools/pool_workers.h"
+#include "router/table/queries.h"
 #include "router/table/queueing.h"
 
 namespace jetway::router {
@@ -88,6 +89,7 @@ bool RunningJobs::begin(const Transit& job, const ServiceEntry& service,
     if (worker != nullptr) {
         set_worker(running, *connections_.find(worker->here));
         running.version = worker->version;
+        running.is_query = !view.headers.empty() && is_query(view);
         if (service.policy->run_timeout > base::Duration{}) {
             running.overdue_at = now + service.policy->run_timeout;
         }
@@ -119,8 +121,9 @@ bool RunningJobs::on_answer(Transit& answer, base::Instant now) {
         const std::string code = envelope::read_error(view.error).code;
         if (InFlight::is_failure(view.error) || (!code.empty() && now >= job->overdue_at)) {
             records_.on_failure({job->worker, job->service}, false, now);
-        } else if (!code.empty() && is_at_server(table_, *job)) {
-            records_.on_server_error({job->worker, job->service}, code, now);
+        } else if ((!code.empty() || job->is_query) && is_at_server(table_, *job)) {
+            records_.on_server_error({job->worker, job->service},
+                                     code.empty() ? "http-unjudged" : code, now);
         } else if (code != "cancelled") {
             records_.on_success({job->worker, job->service}, now);
         }

@@ -16,7 +16,7 @@ bool is_query(std::string_view request) {
         "/health",    "/v1/health", "/healthz",  "/livez",  "/readyz"};
     const std::string_view method = services::next_part(request, " ");
     const std::string_view path = services::next_part(request, " ?");
-    return (method == "HEAD" && path == "/") ||
+    return (method == "HEAD" && path == "/") || (method == "POST" && path == "/api/show") ||
            ((method == "GET" || method == "HEAD") &&
             (std::ranges::count(paths, path) > 0 || path.starts_with("/v1/models/")));
 }

@@ -211,6 +211,16 @@ class Health(ScriptedServers):
         self.assertIn("http-500", self.at("hub", "request", "llm", "1").stderr)
         self.assertEqual(self.workers()[0]["failed"], 4)
 
+    def test_a_list_of_models_does_not_end_a_row_of_failures(self):
+        self.serve(answer=status(500))
+        caller = self.hub.client()
+        for _ in range(4):
+            self.ask_in_turn(1)
+            for _ in range(6):
+                self.are_served(self.get("/v1/models"))
+            caller.request("llm", None, headers={":path": "/api/tags"})
+        self.assertEqual([(one["failuresInRow"], one["finished"]) for one in self.workers()], [(4, 28)])
+
     def test_a_server_without_its_model_is_held_back_but_is_not_broken(self):
         lacking = self.serve(answer=status(404))
         for _ in range(5):

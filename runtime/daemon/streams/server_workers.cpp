@@ -5,6 +5,7 @@
 #include "envelope/call_id.h"
 #include "protocols/http/headers.h"
 #include "router/services/slots.h"
+#include "router/table/queries.h"
 #include "runtime/daemon/instance_probes.h"
 #include "runtime/daemon/streams/http_services.h"
 #include "runtime/daemon/streams/proxy_header.h"
@@ -230,6 +231,9 @@ private:
             if (status == 503 || status < 400) {
                 readiness_.on_lost_request();
             }
+        } else if (status > 0 && status < 400 && router::is_query(exchange.beginning())) {
+            job.outcome = base::Error{"http-unjudged", "a broken server answers a query, too"};
+            return;
         } else if (exchange.awaits_request() || (exchange.awaits_response() && status == 0) ||
                    (exchange.only_reads() && (status == 404 || ignored_reads_ > 0))) {
             job.outcome = base::Error{status == 0 ? "cancelled" : "http-unjudged",
