@@ -167,7 +167,8 @@ void print_preview(const Preview& preview, const MeshFacts& mesh, std::uint64_t 
     }
 }
 
-// Something in a mesh configuration that routers before 0.3.0 can't obey.
+// Something in a mesh configuration that older routers can't obey. An option that they only ignore
+// isn't listed: the delivery names those routers.
 struct NewFeature {
     bool (*is_in)(const std::string& text);
     const char* consequence;
@@ -175,7 +176,7 @@ struct NewFeature {
     int minor_version = 3;
 };
 
-constexpr std::array<NewFeature, 5> new_features{{
+constexpr std::array<NewFeature, 3> new_features{{
     {[](const std::string& text) { return text.size() > MeshDocument::legacy_text_bytes_max; },
      "a file of more than 32 KiB needs Jetway 0.3.0, and older routers keep their present rules. ",
      "shorten the file"},
@@ -189,17 +190,6 @@ constexpr std::array<NewFeature, 5> new_features{{
      },
      "`state_readers` needs Jetway 0.4.0, and an older router then refuses all calls. ",
      "remove the setting", 4},
-    {[](const std::string& text) {
-         return std::ranges::any_of(
-             config::parse_mesh_file(text).file.policies,
-             [](const auto& one) { return !one.second.prefers_own_machine; });
-     },
-     "`spread` needs Jetway 0.5.0, and an older router ignores it. ", "remove the setting", 5},
-    {[](const std::string& text) {
-         return std::ranges::any_of(config::parse_mesh_file(text).file.policies,
-                                    [](const auto& one) { return one.second.has_direct_queries; });
-     },
-     "`queries` needs Jetway 0.5.0, and an older router ignores it. ", "remove the setting", 5},
 }};
 
 // Returns false if the file must not be applied. Members that can't be asked only stop the first

@@ -42,6 +42,13 @@ class Limits(AppliedMesh):
         self.start("laptop")
         self.has_serial(3)
 
+    def test_options_that_older_routers_ignore_need_no_answer_from_an_offline_member(self) -> None:
+        self.init()
+        self.succeeds(self.join("laptop", self.invite("laptop")))
+        self.succeeds(self.apply("services: [{name: llm, policy: pool, queries: direct, spread: all}]"))
+        self.start("laptop")
+        self.has_serial(1)
+
     def test_a_running_member_that_can_not_be_asked_is_not_offline(self) -> None:
         self.init()
         self.succeeds(self.join("app", self.invite("app")))
