@@ -13,10 +13,15 @@ namespace jetway::base {
 
 namespace cause {
 inline constexpr const char* access_rule = "access-rule";
+inline constexpr const char* caller_gone = "caller-gone";
+inline constexpr const char* confined = "confined";
+inline constexpr const char* confined_question = "confined-question";
 inline constexpr const char* given_up = "given-up";
 inline constexpr const char* hang_up = "hang-up";
-
+inline constexpr const char* invalid_certificate = "invalid-certificate";
 inline constexpr const char* no_hello = "no-hello";
+inline constexpr const char* not_invited = "not-invited";
+inline constexpr const char* overload = "overload";
 inline constexpr const char* own_certificate_refused = "own-certificate-refused";
 inline constexpr const char* revoked = "revoked";
 inline constexpr const char* storage = "storage";

@@ -4,25 +4,11 @@
 #include <array>
 #include <utility>
 
+#include "base/text_decoder.h"
+
 namespace jetway::base {
 
 namespace {
-
-// Any other text comes back unchanged.
-std::string from_ascii_in_utf16(std::string_view bytes) {
-    const bool is_big_endian = bytes.starts_with("\xFE\xFF");
-    if ((!is_big_endian && !bytes.starts_with("\xFF\xFE")) || bytes.size() % 2 != 0) {
-        return std::string(bytes);
-    }
-    std::string text;
-    for (std::size_t i = 2; i < bytes.size(); i += 2) {
-        if (bytes[is_big_endian ? i : i + 1] != '\0') {
-            return std::string(bytes);
-        }
-        text += bytes[is_big_endian ? i + 1 : i];
-    }
-    return text;
-}
 
 std::string without_invisibles(std::string_view text) {
     using Replacement = std::pair<std::string_view, std::string_view>;
@@ -41,8 +27,9 @@ std::string without_invisibles(std::string_view text) {
 }  // namespace
 
 std::string plain_text(std::string_view bytes) {
+    const Result<std::string> decoded = decode_text(bytes);
     std::string text;
-    for (const char c : without_invisibles(from_ascii_in_utf16(bytes)) + "\n") {
+    for (const char c : without_invisibles(decoded ? *decoded : bytes) + "\n") {
         if (c == '\n') {
             text.erase(text.find_last_not_of(" \t") + 1);
         }

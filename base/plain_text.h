@@ -7,7 +7,7 @@
 namespace jetway::base {
 
 // The text without what an editor doesn't show: byte order marks, CR, blanks at the ends of lines,
-// and empty lines at the start and the end. Every line ends with LF. ASCII that was saved as UTF-16,
+// and empty lines at the start and the end. Every line ends with LF. Text that was saved as UTF-16,
 // as `>` does in PowerShell, is converted.
 std::string plain_text(std::string_view bytes);
 

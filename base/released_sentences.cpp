@@ -1,5 +1,8 @@
 #include "base/released_sentences.h"
 
+#include <algorithm>
+#include <array>
+
 namespace jetway::base {
 
 Cause cause_of_old_sentence(std::string_view why) {
@@ -21,7 +24,35 @@ Cause cause_of_old_sentence(std::string_view why) {
     if (why.find("(access: ") != std::string_view::npos) {
         return Cause::of(cause::access_rule);
     }
-    return {};
+    if (why.ends_with(" is confined, so it may not ask other routers")) {
+        return Cause::of(cause::confined_question);
+    }
+    if (why.find("(its token: ") != std::string_view::npos ||
+        why.find(" is confined, ") != std::string_view::npos) {
+        return Cause::of(cause::confined);
+    }
+    if (why == "that connection is gone" || why == "its caller has cancelled it" ||
+        why == "its caller has ended") {
+        return Cause::of(cause::caller_gone);
+    }
+    if (why.starts_with("certificate of ") &&
+        why.find("not made by our CA") == std::string_view::npos) {
+        return Cause::of(cause::invalid_certificate);
+    }
+    return why.starts_with("the peer gave up") ? Cause::of(cause::overload) : Cause();
+}
+
+bool is_old_refusal_of_uninvited(std::string_view why) {
+    return std::ranges::any_of(
+        std::array{"doesn't know this token", "unexpected request", "needs a certificate",
+                   "was cancelled", " revoked", "token has expired", "been used",
+                   "this is the standby"},
+        [why](const char* words) { return why.find(words) != std::string_view::npos; });
+}
+
+bool is_untrusted_revocation(std::string_view why) {
+    return why.starts_with("the revocation of ") &&
+           why.ends_with("by a CA that this router trusts");
 }
 
 bool is_old_revocation(std::string_view why, const std::string& machine) {

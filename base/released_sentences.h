@@ -11,8 +11,13 @@ namespace jetway::base {
 // Routers up to 0.3.0 recognise a routine GOODBYE by this text, so it is still sent.
 inline constexpr std::string_view deployment_changed = "the deployment has changed";
 
-// These three are for routers before 0.3.0.
+// For routers up to 0.5.0. The rows of `refusals` have no cause in any release, so their sentences
+// must keep the words that this looks for.
 Cause cause_of_old_sentence(std::string_view why);
+bool is_old_refusal_of_uninvited(std::string_view why);
+// No release has a field for this.
+bool is_untrusted_revocation(std::string_view why);
+// These two are for routers before 0.3.0.
 bool is_old_revocation(std::string_view why, const std::string& machine);
 bool is_old_storage_refusal(std::string_view why);
 // These two are for routers and libraries up to 0.3.0.

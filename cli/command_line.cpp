@@ -16,6 +16,7 @@
 #include "cli/help/usage.h"
 #include "cli/output.h"
 #include "cli/verbs.h"
+#include "runtime/io/loop/signals.h"
 
 namespace jetway::cli {
 
@@ -91,6 +92,7 @@ void read_numbers_as_decimal(CLI::App& app) {
 
 int run_command_line(int argc, char** argv, const char* commit) {
     open_standard_descriptors();
+    io::obey_signals_as_first_process();
     Context context = make_context();
     context.commit = commit;
     CLI::App app("Jetway is a mesh router: it carries messages and TCP to services, by name.",

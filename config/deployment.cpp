@@ -403,7 +403,8 @@ std::optional<MachineConfig> Deployment::machine(const std::string& name) const 
 Checked parse_deployment(std::string_view text) {
     Problems problems;
     Checked checked;
-    std::optional<YamlNode> root = parse_yaml(text, problems);
+    std::optional<YamlNode> root =
+        parse_yaml(text, problems, MergedKeys::in_place, SurrogatePairs::allowed);
     if (!root) {
         checked.problems = problems.take();
         return checked;

@@ -13,6 +13,7 @@
 #include <sstream>
 #include <utility>
 
+#include "base/text_decoder.h"
 #include "config/yaml_text.h"
 
 namespace jetway::config {
@@ -83,8 +84,12 @@ char mask_question_marks(std::string& text) {
 // a handler can't stop the parser in another way.
 class TreeBuilder : public YAML::EventHandler {
 public:
-    TreeBuilder(Problems& problems, char question_mark, MergedKeys merged_keys)
-        : problems_(problems), question_mark_(question_mark), merged_keys_(merged_keys) {}
+    TreeBuilder(Problems& problems, char question_mark, MergedKeys merged_keys,
+                bool has_masked_pairs = false)
+        : problems_(problems),
+          question_mark_(question_mark),
+          has_masked_pairs_(has_masked_pairs),
+          merged_keys_(merged_keys) {}
 
     YamlNode take() { return std::move(root_); }
 
@@ -111,6 +116,9 @@ public:
         spend({.text_bytes = value.size()}, mark);
         node.text = value;
         std::replace(node.text.begin(), node.text.end(), question_mark_, '?');
+        if (has_masked_pairs_) {
+            node.text = unmask_surrogate_pairs(node.text);
+        }
         finish(std::move(node), anchor);
     }
 
@@ -302,6 +310,7 @@ private:
 
     Problems& problems_;
     char question_mark_;  // from mask_question_marks
+    bool has_masked_pairs_;
     std::vector<Open> open_;
     std::map<YAML::anchor_t, YamlNode> anchors_;
     YamlNode root_;
@@ -371,9 +380,13 @@ Place YamlNode::place_of(std::string_view key) const {
 }
 
 std::optional<YamlNode> parse_yaml(std::string_view text, Problems& problems,
-                                   MergedKeys merged_keys) {
+                                   MergedKeys merged_keys, SurrogatePairs pairs) {
     if (text.size() > max_yaml_bytes) {
         problems.add({}, "the file is larger than " + std::to_string(max_yaml_bytes) + " bytes");
+        return std::nullopt;
+    }
+    if (base::is_utf16(text)) {
+        problems.add({}, std::string("the file is UTF-16: ") + base::utf16_remedy);
         return std::nullopt;
     }
     std::string source = normalize_text(text);
@@ -382,12 +395,13 @@ std::optional<YamlNode> parse_yaml(std::string_view text, Problems& problems,
     }
     // yaml-cpp overlooks a quote that is never closed if the text ends with a line break.
     source.resize(source.find_last_not_of(" \t\n") + 1);
+    const bool has_masked_pairs = pairs == SurrogatePairs::allowed && mask_surrogate_pairs(source);
     const char question_mark = mask_question_marks(source);
     try {
         refuse_deep_brackets(source);
         std::istringstream stream(source);
         YAML::Parser parser(stream);
-        TreeBuilder builder(problems, question_mark, merged_keys);
+        TreeBuilder builder(problems, question_mark, merged_keys, has_masked_pairs);
         while (parser.HandleNextDocument(builder)) {
         }
         return builder.take();

@@ -44,10 +44,15 @@ inline constexpr std::size_t max_yaml_depth = 32;
 // Where the keys from `<<` stand in their map. Routers before 0.3.0 put them last.
 enum class MergedKeys { in_place, last };
 
+// JSON writes a character above U+FFFF as two escapes. Releases up to 0.5.0 can't read those, so a
+// file that is sent to other machines must not have them.
+enum class SurrogatePairs : std::uint8_t { refused, allowed };
+
 // The tree of the document in `text`, or nothing and a problem. Duplicate keys give a tree and
 // problems. An empty text is a null node.
 std::optional<YamlNode> parse_yaml(std::string_view text, Problems& problems,
-                                   MergedKeys merged_keys = MergedKeys::in_place);
+                                   MergedKeys merged_keys = MergedKeys::in_place,
+                                   SurrogatePairs pairs = SurrogatePairs::refused);
 
 // Removes the keys of a map that start with `x-`. At the top of a file, they hold anchors, or data
 // for other programs.

@@ -2,7 +2,10 @@
 
 #include <algorithm>
 #include <array>
+#include <charconv>
 #include <optional>
+
+#include "base/text_decoder.h"
 
 namespace jetway::config {
 namespace {
@@ -88,12 +91,54 @@ std::string quoting_hint(std::string_view line, int column) {
     return "";
 }
 
+// The mask of `\uHHHH\uLLLL` is two bytes that UTF-8 never has, and `HHHH\/LLLL`. Only in double
+// quotes does the parser remove that backslash.
+constexpr std::string_view pair_mask = "\xfe\xfe";
+constexpr std::size_t pair_bytes = 12;
+
+char32_t escaped_unit(std::string_view text, std::size_t at) {
+    const std::string_view digits = text.substr(at, 4);
+    std::uint16_t unit = 0;
+    std::from_chars(digits.data(), digits.data() + digits.size(), unit, 16);
+    return unit;
+}
+
 }  // namespace
 
-std::string normalize_text(std::string_view text) {
-    if (text.starts_with(byte_order_mark)) {
-        text.remove_prefix(byte_order_mark.size());
+bool mask_surrogate_pairs(std::string& text) {
+    if (text.find(pair_mask.front()) != std::string::npos) {
+        return false;
     }
+    std::string found;
+    for (std::size_t at = text.find('\\'); at != std::string::npos; at = text.find('\\', at + 2)) {
+        const std::string_view pair = std::string_view(text).substr(at, pair_bytes);
+        if (pair.size() == pair_bytes && pair[1] == 'u' && pair.substr(6, 2) == "\\u" &&
+            base::append_surrogate_pair(found, escaped_unit(pair, 2), escaped_unit(pair, 8))) {
+            std::ranges::copy(pair_mask, &text[at]);
+            text[at + 7] = '/';
+        }
+    }
+    return !found.empty();
+}
+
+std::string unmask_surrogate_pairs(std::string_view scalar) {
+    std::string text;
+    for (std::size_t at = 0; (at = scalar.find(pair_mask)) != std::string_view::npos;) {
+        text += scalar.substr(0, at);
+        const std::string_view pair = scalar.substr(at, pair_bytes);
+        const bool is_escape = pair[6] == '/';
+        if (is_escape) {
+            base::append_surrogate_pair(text, escaped_unit(pair, 2), escaped_unit(pair, 7));
+        } else {
+            text.append("\\u").append(pair.substr(2, 4)).append("\\u").append(pair.substr(8));
+        }
+        scalar.remove_prefix(at + pair_bytes - (is_escape ? 1 : 0));
+    }
+    return text.append(scalar);
+}
+
+std::string normalize_text(std::string_view text) {
+    text = base::without_mark(text);
     std::string result;
     result.reserve(text.size());
     char previous = '\0';
@@ -123,6 +168,12 @@ void report_syntax_error(std::string_view text, Place at, const std::string& err
             problems.add({cause->line, cause->column}, cause->text);
             return;
         }
+    }
+    if (error.starts_with("invalid unicode")) {
+        problems.add(at, "not valid YAML: " + error +
+                             ": write the character itself. In Python, give json.dump "
+                             "`ensure_ascii=False`");
+        return;
     }
     const bool is_limit = error.ends_with("aliases included");
     problems.add(at, "not valid YAML: " + error +

@@ -13,6 +13,12 @@ namespace jetway::config {
 // The text without a byte order mark, and with LF for each CR and CR LF.
 std::string normalize_text(std::string_view text);
 
+// yaml-cpp refuses an escape such as `\ud83d\ude00`. So each pair passes it in a mask of the same
+// length. Returns false if the text is unchanged.
+bool mask_surrogate_pairs(std::string& text);
+// A pair becomes its character if it stood in double quotes, and is restored otherwise.
+std::string unmask_surrogate_pairs(std::string_view scalar);
+
 // Adds the parser's error to `problems`, or its probable cause instead. `text` is normalized.
 void report_syntax_error(std::string_view text, Place at, const std::string& error,
                          Problems& problems);

@@ -56,6 +56,13 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.machine }} has not been renewed in time. See `jetway members`."
 
+      - alert: JetwayCaEndsSoon
+        expr: max(jetway_ca_ends_soon) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The CA expires soon, and all certificates end with it. See `jetway doctor`."
+
       - alert: JetwayNoIssuer
         expr: min(jetway_certificate_expiry_timestamp_seconds and jetway_issuer_reachable == 0) - time()
         for: 5m

@@ -251,8 +251,8 @@ public:
 
     // Counts and reports that somebody has reached a limit of the daemon: see ConnectionLimits.
     void note_limit(const std::string& limit, const std::string& owner, const std::string& why,
-                    base::Instant now) {
-        limits_.note(limit, owner, why, now);
+                    base::Instant now, const base::Cause& cause = {}) {
+        limits_.note(limit, owner, why, now, cause);
     }
     // Adds a report of the daemon itself to the events.
     void note(const base::Report& report, base::Instant now) {
@@ -329,7 +329,9 @@ public:
     void restore(const services::Decisions& decisions, base::Instant now);
 
     // See OwnServices::OnHttp. The callback must not call the router.
-    void on_http(Forwarder::OnHttp callback) { forwarder_.own_services().on_http(std::move(callback)); }
+    void on_http(Forwarder::OnHttp callback) {
+        forwarder_.own_services().on_http(std::move(callback));
+    }
     // Sends an envelope in the name of a service that this router has asked.
     void originate(const envelope::EnvelopeFields& fields, base::Instant now) {
         begin_call(now);

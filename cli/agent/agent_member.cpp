@@ -277,7 +277,7 @@ int AgentMember::check() const {
     constexpr std::uint32_t checks_with_other_ca_max = 4;
     const base::Error why =
         joined ? joined->why_unconfirmed.value_or(base::Error()) : joined.error();
-    if (why.detail.find(issuer_has_other_ca) == std::string::npos) {
+    if (why.cause.code != issuer_has_other_ca) {
         board.checks_with_other_ca = 0;
     } else if (++board.checks_with_other_ca >= checks_with_other_ca_max) {
         complain("the issuer has another CA now, so the agent stops. Start it with a new token");

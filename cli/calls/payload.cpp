@@ -8,6 +8,7 @@
 #include <cstring>
 #include <nlohmann/json.hpp>
 
+#include "base/text_decoder.h"
 #include "envelope/cursor.h"
 #include "envelope/json.h"
 #include "envelope/packer.h"
@@ -86,12 +87,18 @@ base::Result<base::Bytes> pack_payload(const std::string& content, bool json, bo
         return packed;
     }
     if (json) {
-        const base::Result<envelope::Json> value = envelope::parse_json(content);
+        const base::Result<std::string> text = base::decode_text(content);
+        const base::Result<envelope::Json> value =
+            text ? envelope::parse_json(*text) : text.error();
         if (!value) {
             return base::Error{"usage", "the data is not JSON: " + value.error().detail};
         }
         envelope::append_json(packed, *value);
         return packed;
+    }
+    if (base::is_utf16(content)) {
+        return base::Error{"usage", std::string("the data is UTF-16: ") + base::utf16_remedy +
+                                        ", or send it as bytes, with --raw"};
     }
     if (!console::is_utf8(content)) {
         return base::Error{"usage", "the data is not UTF-8 text: send it as bytes, with --raw"};

@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "base/text_decoder.h"
 #include "cli/calls/payload.h"
 #include "cli/calls/service.h"
 #include "cli/queued_output.h"
@@ -87,11 +88,19 @@ private:
     void read_some() {
         std::array<char, 8'192> buffer{};  // so many empty lines still fit into the client's queue
         const ssize_t size = ::read(STDIN_FILENO, buffer.data(), buffer.size());
-        if (size < 0 && errno != EINTR && errno != EAGAIN) {
-            on_failure({"usage", std::string("cannot read stdin: ") + std::strerror(errno)});
+        if (size < 0) {
+            if (errno != EINTR && errno != EAGAIN) {
+                on_failure({"usage", std::string("cannot read stdin: ") + std::strerror(errno)});
+            }
+            return;
         }
-        for (std::size_t i = 0; std::cmp_less(i, size) && !is_stopping_; ++i) {
-            buffer[i] == '\n' ? publish_line() : line_.push_back(buffer[i]);
+        const std::string bytes(buffer.data(), static_cast<std::size_t>(size));
+        const base::Result<std::string> text = options_.payload.raw ? bytes : decoder_.feed(bytes);
+        if (!text) {
+            return on_failure(text.error());
+        }
+        for (std::size_t i = 0; i < text->size() && !is_stopping_; ++i) {
+            (*text)[i] == '\n' ? publish_line() : line_.push_back((*text)[i]);
         }
         if (line_.size() > line_bytes_max) {
             on_failure({"too-large", "a line has more than 64 MiB"});
@@ -103,8 +112,9 @@ private:
 
     void publish_line() {
         ++line_number_;
-        if (!options_.payload.raw && line_.ends_with('\r')) {
-            line_.pop_back();
+        if (!options_.payload.raw) {
+            line_.erase(0, line_.size() - base::without_mark(line_).size());
+            line_.resize(line_.size() - (line_.ends_with('\r') ? 1 : 0));
         }
         if (const auto data = pack_payload(line_, options_.payload.json, options_.payload.raw)) {
             publish(*data);
@@ -168,6 +178,7 @@ private:
     client::Runtime& runtime_;
     const PublishOptions& options_;
     io::Signals signals_;
+    base::TextDecoder decoder_;
     std::string line_;
     std::uint64_t line_number_ = 0;
     std::size_t unconfirmed_ = 0;  // batches

@@ -63,8 +63,7 @@ CancelOnSignal::CancelOnSignal(client::Client& client, std::function<void()> als
 
 void CancelOnSignal::raise_pending_signal() const {
     if (signal_ != 0) {
-        std::signal(signal_, SIG_DFL);
-        std::raise(signal_);
+        io::end_by_signal(signal_);
     }
 }
 

@@ -14,6 +14,7 @@
 #include <nlohmann/json.hpp>
 #include <optional>
 
+#include "base/text_decoder.h"
 #include "cli/console/client_host.h"
 #include "cli/console/line_editor.h"
 #include "cli/find_router.h"
@@ -137,7 +138,7 @@ private:
 
     int finish() const {
         if (client_.is_open()) {
-            return exit_yes;
+            return exit_code_;
         }
         return fail("debug of " + client_.machine_id(), client_.why_closed());
     }
@@ -177,9 +178,17 @@ private:
     void read_some() {
         std::array<char, 4096> room{};
         const ssize_t count = ::read(STDIN_FILENO, room.data(), room.size());
-        if (count > 0) {
-            type({room.data(), static_cast<std::size_t>(count)});
-        } else if (count == 0 || errno != EINTR) {
+        if (count < 0 && errno == EINTR) {
+            return;
+        }
+        const base::Result<std::string> text =
+            decoder_.feed({room.data(), count > 0 ? static_cast<std::size_t>(count) : 0});
+        if (text) {
+            type(*text);
+        } else {
+            exit_code_ = fail("stdin", text.error());
+        }
+        if (count <= 0 || !text) {
             end_of_input_ = true;
             session_.on_end(moment());
             go_on();
@@ -238,6 +247,8 @@ private:
     io::Timer timer_;
     io::Signals signals_;
     std::unique_ptr<io::Readable> stdin_;  // nullptr for a file, which is always readable
+    base::TextDecoder decoder_;
+    int exit_code_ = exit_yes;
     bool readable_ = false;
     bool interrupted_ = false;
     bool end_of_input_ = false;

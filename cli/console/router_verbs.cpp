@@ -5,6 +5,7 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 
+#include "base/text_decoder.h"
 #include "cli/agent/agent_folder.h"
 #include "cli/console/client_host.h"
 #include "cli/find_router.h"
@@ -84,7 +85,8 @@ int run(const Verb& verb, const Typed& typed, const Context& context) {
 // `ledger --check FILE`: compares the answers that `ledger --json` printed. No router is asked.
 int check_ledger(const std::string& file, const Context& context) {
     constexpr std::size_t longest = std::size_t{64} << 20U;
-    const base::Result<std::string> text = io::read_file(file, longest);
+    const base::Result<std::string> saved = io::read_file(file, longest);
+    const base::Result<std::string> text = saved ? base::decode_text(*saved) : saved;
     const base::Result<Json> json =
         text ? envelope::parse_json(*text) : base::Result<Json>(text.error());
     if (!json) {

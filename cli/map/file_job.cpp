@@ -95,7 +95,11 @@ void FileJob::on_message(const MapMessage& message) {
     if (phase_ == Phase::empty) {
         item_ = message;
         item_.content = {};
-        message.form&& number_ != 0 ? open_input() : worker_.on_change();
+        if (!message.form || number_ == 0) {
+            return worker_.on_change();
+        }
+        worker_.latest_input = item_.size;
+        worker_.has_room_for(item_.size) ? open_input() : give_back();
     }
 }
 
@@ -206,6 +210,7 @@ void FileJob::start() {
 void FileJob::on_exit(const base::Result<base::Bytes>& result) {
     // Many programs exit with 0 after a failed write.
     if (is_item_ && (result || result.error().code == "failed") && files_->is_disk_full()) {
+        worker_.budget.on_full(item_.size);
         return fail({"unfit", "the worker's $TMPDIR is full: No space left on device"});
     }
     if (!result) {
@@ -239,6 +244,7 @@ void FileJob::on_output(base::Result<SentFile> output) {
         return enter(Phase::over);
     }
     output_ = std::move(*output);
+    worker_.budget.on_output(item_.size, output_.size * (item_.wants_folder ? 2 : 1));
     result_ = {.form = MapMessage::Form::bytes,
                .left_behind = worker_.has_paths ? files_->left_behind() : ""};
     send_result(0);

@@ -5,6 +5,7 @@
 // An item can outlive its stream and its request: it then waits for its caller without a slot.
 #pragma once
 
+#include "cli/map/disk_budget.h"
 #include "cli/map/job_files.h"
 #include "cli/map/scratch_folder.h"
 #include "runtime/client/service_dialler.h"
@@ -21,7 +22,10 @@ struct FileWorker {
     bool has_paths = false;           // otherwise the files are the command's stdin and stdout
     std::function<void()> on_change;  // it destroys no job
     std::function<void()> start_next;
-    base::Duration run_time{};  // of recent commands; zero after a failure
+    std::function<bool(std::uint64_t input)> has_room_for;
+    DiskBudget budget{};
+    std::uint64_t latest_input = 0;  // its size
+    base::Duration run_time{};       // of recent commands; zero after a failure
     base::Duration receive_time{};
     std::uint64_t largest_input = 0;
     std::size_t failures_in_row = 0;
@@ -46,6 +50,13 @@ public:
     bool has_slot() const { return has_slot_; }
     bool is_promised_idle() const { return phase_ == Phase::empty && has_said_idle_; }
     bool asks_to_resume() const { return phase_ == Phase::empty && !item_.resumed_key.empty(); }
+    // False while its command is not due, and its caller is absent.
+    bool is_active() const {
+        return has_slot_ || phase_ == Phase::ready || phase_ == Phase::running;
+    }
+    DiskBudget::Job disk_use() const {
+        return {item_.size, item_.size - std::min(item_.size, received_), phase_ >= Phase::sending};
+    }
 
     // Tells the caller of an empty item about this worker, as far as that is news.
     void introduce(bool is_idle);

@@ -13,7 +13,8 @@ FileJobs::FileJobs(client::Client& client, ExecPool& pool, Options options)
               .scratch = ScratchFolder(client.runtime().loop()),
               .has_paths = options_.has_paths,
               .on_change = [this] { timer_.set(worker_.loop.now()); },
-              .start_next = [this] { worker_.is_stopping ? void() : start_jobs(); }},
+              .start_next = [this] { worker_.is_stopping ? void() : start_jobs(); },
+              .has_room_for = std::bind_front(&FileJobs::has_room_for, this)},
       slots_(options_.jobs),
       timer_(worker_.loop, [this] { review(); }) {
     client.on_direct_call(std::bind_front(&FileJobs::on_direct_call, this));
@@ -62,9 +63,33 @@ void FileJobs::stop() {
 
 int FileJobs::count(Phase first, Phase last) const {
     return static_cast<int>(std::ranges::count_if(jobs_, [=](const FileJob& job) {
-        return job.phase() >= first && job.phase() <= last &&
-               (job.has_slot() || job.phase() == Phase::ready || job.phase() == Phase::running);
+        return job.phase() >= first && job.phase() <= last && job.is_active();
     }));
+}
+
+// Nothing waits for the room of a job whose caller is absent.
+DiskBudget::State FileJobs::disk_state() const {
+    DiskBudget::State state{.free_bytes = worker_.scratch.free_bytes(),
+                            .slots = static_cast<std::size_t>(options_.jobs)};
+    for (const FileJob& job : jobs_) {
+        if (job.phase() >= Phase::receiving && job.phase() <= Phase::sending && job.is_active()) {
+            state.jobs.push_back(job.disk_use());
+        }
+    }
+    return state;
+}
+
+// Without `--files`, the number of slots is fixed, so the same item would return at once.
+bool FileJobs::has_room_for(std::uint64_t input) const {
+    return !options_.has_paths || worker_.budget.room_for(input, disk_state()) > 0;
+}
+
+int FileJobs::affordable_slots() const {
+    const DiskBudget::State state = disk_state();
+    return count(Phase::empty, Phase::sending) == 0
+               ? options_.jobs
+               : static_cast<int>(state.jobs.size() +
+                                  worker_.budget.room_for(worker_.latest_input, state));
 }
 
 // Short commands need several inputs ahead, because a call takes round trips to begin. A slow upload
@@ -135,8 +160,9 @@ void FileJobs::review() {
                   [](const FileJob& job) { return job.phase() == Phase::over && !job.has_slot(); });
     start_jobs();
     limit_kept_jobs();
-    if (const int slots = wanted_slots();
-        options_.has_paths && std::exchange(slots_, slots) != slots) {
+    if (const int slots =
+            options_.has_paths ? std::min(wanted_slots(), affordable_slots()) : slots_;
+        std::exchange(slots_, slots) != slots) {
         worker_.client.set_concurrency(options_.service, slots);
     }
 }

@@ -1,7 +1,7 @@
 // FileJobs: shares the slots of `jetway serve` among its FileJobs, for `--files` and for the items of a map.
 //
 // With `--files`, a job gives its slot back to the pool when its command starts. So the next input
-// arrives meanwhile, but only after idle workers have had their turn.
+// arrives meanwhile, but only after idle workers have had their turn, and only if $TMPDIR has room.
 #pragma once
 
 #include <list>
@@ -33,7 +33,10 @@ private:
 
     bool on_direct_call(const envelope::EnvelopeView& request);
     int count(Phase first, Phase last) const;
+    DiskBudget::State disk_state() const;
+    bool has_room_for(std::uint64_t input) const;
     int wanted_slots() const;
+    int affordable_slots() const;
     void start_jobs();
     void limit_kept_jobs();
     void review();

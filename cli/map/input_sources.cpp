@@ -8,6 +8,7 @@
 #include <cstring>
 #include <fstream>
 #include <iostream>
+#include <new>
 
 #include "cli/output.h"
 #include "envelope/digest.h"
@@ -17,19 +18,57 @@ namespace jetway::cli {
 namespace {
 
 constexpr std::size_t map_line_bytes_max = std::size_t{1} << 20U;
-constexpr std::string_view list_order_mark = "\xef\xbb\xbf";
+constexpr std::size_t list_bytes_max = std::size_t{1} << 30U;
 
-std::optional<base::Error> refuse_utf16(std::string_view start) {
-    if ((start.starts_with("\xff\xfe") || start.starts_with("\xfe\xff")) &&
-        start.find('\0') != std::string_view::npos) {
-        return base::Error{"usage",
-                           "the list is UTF-16: convert it with `iconv -f UTF-16 -t UTF-8`"};
+// A name may have any byte but NUL. So only a large text with many odd bytes counts as no list.
+base::Result<std::string> read_names(std::istream& from) {
+    base::TextDecoder decoder;
+    std::string text;
+    std::size_t odd_bytes = 0;
+    std::size_t name_bytes = 0;
+    std::array<char, 65'536> block{};
+    for (bool is_last = false; !is_last;) {
+        from.read(block.data(), block.size());
+        const auto count = static_cast<std::size_t>(from.gcount());
+        if (is_last = count == 0; is_last && !from.eof()) {
+            return base::Error{"usage", std::strerror(errno)};
+        }
+        const base::Result<std::string> piece = decoder.feed({block.data(), count});
+        if (!piece) {
+            return piece.error();
+        }
+        for (const char c : *piece) {
+            const bool is_end = c == '\0' || c == '\n' || c == '\r';
+            const bool is_control = !is_end && c != '\t' && static_cast<unsigned char>(c) < ' ';
+            odd_bytes += is_control || (c == '\0' && name_bytes == 0) ? 1 : 0;
+            name_bytes = is_end ? 0 : name_bytes + 1;
+        }
+        text += *piece;
+        if (text.size() > list_bytes_max) {
+            return base::Error{"usage", "it has more than 1 GiB"};
+        }
+        if (name_bytes > map_line_bytes_max || odd_bytes > map_line_bytes_max + text.size() / 32) {
+            return base::Error{"usage", "it is no list: expected one name of a file in each line"};
+        }
     }
-    return std::nullopt;
+    return text;
 }
 
-MapInput unreadable_input(const std::filesystem::path& path, const std::error_code& why) {
-    return {.text = path, .problem = base::Error{"unreadable", why.message()}};
+// What a user overlooks in the name of a file that is missing.
+const char* hint_for_name(std::string_view name) {
+    constexpr std::string_view blanks = " \t";
+    if (name.find_first_of("\"'") == 0) {
+        return ". The quotes count as a part of the name: remove them from the list";
+    }
+    return blanks.find(name.front()) != std::string_view::npos ||
+                   blanks.find(name.back()) != std::string_view::npos || name.ends_with("\u00A0")
+               ? ". The name begins or ends with a space: remove that from the list"
+               : "";
+}
+
+MapInput unreadable_input(const std::filesystem::path& path, const std::error_code& why,
+                          const char* hint = "") {
+    return {.text = path, .problem = base::Error{"unreadable", why.message() + hint}};
 }
 
 }  // namespace
@@ -37,27 +76,29 @@ MapInput unreadable_input(const std::filesystem::path& path, const std::error_co
 // --- Files
 
 base::Result<std::string> InputFiles::read_list(const std::string& path) {
-    constexpr std::size_t list_bytes_max = std::size_t{1} << 30U;
+    const auto refusal = [&path](const std::string& why) {
+        return base::Error{"usage", "can't read " + path + ": " + why};
+    };
+    std::error_code unknown;
+    if (std::filesystem::file_size(path == "-" ? "/dev/stdin" : path, unknown) > list_bytes_max &&
+        !unknown) {
+        return refusal("it has more than 1 GiB, and --files-from expects a list of names");
+    }
     std::ifstream file(path == "-" ? "" : path, std::ios::binary);
-    std::istream& from = path == "-" ? std::cin : file;
-    std::string text;
-    for (std::array<char, 65'536> block{}; from && text.size() < list_bytes_max;) {
-        from.read(block.data(), block.size());
-        text.append(block.data(), static_cast<std::size_t>(from.gcount()));
+    try {
+        base::Result<std::string> text = read_names(path == "-" ? std::cin : file);
+        if (!text) {
+            return refusal(text.error().detail);
+        }
+        if (text->find('\0') == std::string::npos) {
+            std::ranges::replace_if(
+                *text, [](char c) { return c == '\r' || c == '\n'; }, '\0');
+        }
+        *text += '\0';
+        return text;
+    } catch (const std::bad_alloc&) {
+        return refusal("the list doesn't fit into memory");
     }
-    if (!from.eof()) {
-        return base::Error{"usage", "can't read " + path + ": " +
-                                        (from ? "it has more than 1 GiB" : std::strerror(errno))};
-    }
-    if (std::optional<base::Error> why = refuse_utf16(text)) {
-        return *why;
-    }
-    text.erase(0, text.starts_with(list_order_mark) ? list_order_mark.size() : 0);
-    if (text.find('\0') == std::string::npos) {
-        std::ranges::replace_if(
-            text, [](char c) { return c == '\r' || c == '\n'; }, '\0');
-    }
-    return text + '\0';
 }
 
 MapInput InputFiles::input_of(const std::filesystem::path& file,
@@ -105,19 +146,23 @@ std::optional<MapInput> InputFiles::next_of_folder() {
 
 // A path that would lead out of `--out` keeps only its last part.
 std::optional<MapInput> InputFiles::next_listed() {
-    const std::filesystem::path path = listed_.substr(0, listed_.find('\0'));
-    listed_.remove_prefix(path.native().size() + 1);
+    const std::string_view name = listed_.substr(0, listed_.find('\0'));
+    listed_.remove_prefix(name.size() + 1);
+    std::error_code failed;
+    const std::filesystem::path path =
+        base::without_mark(name) != name && !std::filesystem::exists(name, failed)
+            ? base::without_mark(name)
+            : name;
     if (path.empty()) {
         return std::nullopt;
     }
-    std::error_code failed;
     if (std::filesystem::is_regular_file(path, failed)) {
         const std::filesystem::path normal = path.lexically_normal();
         return input_of(path,
                         normal.is_absolute() || *normal.begin() == ".." ? path.filename() : normal);
     }
     if (failed) {
-        return unreadable_input(path, failed);
+        return unreadable_input(path, failed, hint_for_name(path.native()));
     }
     irregular_ = path;
     return std::nullopt;
@@ -148,16 +193,21 @@ InputLines::InputLines(const MapOptions& options) : options_(options) {
     off_t at = ::lseek(STDIN_FILENO, 0, SEEK_CUR);
     std::error_code ignored;
     is_counted_ = at >= 0 && std::filesystem::is_regular_file("/dev/stdin", ignored);
+    base::TextDecoder decoder;
     for (ssize_t count = 1; is_counted_ && count > 0; at += count) {
         count = std::max<ssize_t>(0, ::pread(STDIN_FILENO, block.data(), block.size(), at));
-        known_ +=
-            static_cast<std::uint64_t>(std::count(block.begin(), block.begin() + count, '\n'));
+        const auto text = decoder.feed({block.data(), static_cast<std::size_t>(count)});
+        if (!text) {
+            failure_ = text.error();
+            return;
+        }
+        known_ += static_cast<std::uint64_t>(std::ranges::count(*text, '\n'));
     }
 }
 
 void InputLines::read_more() {
     pollfd input{STDIN_FILENO, POLLIN, 0};
-    while (!has_read_all_ && (unread_.size() - unread_at_ < map_line_bytes_max) &&
+    while (!has_read_all_ && !failure_ && (unread_.size() - unread_at_ < map_line_bytes_max) &&
            ::poll(&input, 1, 0) == 1) {
         std::array<char, 65'536> block{};
         const ssize_t count = ::read(STDIN_FILENO, block.data(), block.size());
@@ -165,19 +215,21 @@ void InputLines::read_more() {
             failure_ = {"usage", std::string("can't read standard input: ") + std::strerror(errno)};
             return;
         }
+        const auto text = decoder_.feed({block.data(), static_cast<std::size_t>(count)});
+        if (!text || (options_.is_strict && decoder_.is_utf16())) {
+            failure_ = {"usage", text
+                                     ? std::string("the list is UTF-16, which --strict refuses: ") +
+                                           base::utf16_remedy
+                                     : "can't read standard input: " + text.error().detail};
+            return;
+        }
         has_read_all_ = count == 0;
-        unread_.erase(0, std::exchange(unread_at_, 0))
-            .append(block.data(), static_cast<std::size_t>(count));
-        known_ += is_counted_ ? 0
-                              : static_cast<std::uint64_t>(
-                                    std::count(block.begin(), block.begin() + count, '\n'));
+        unread_.erase(0, std::exchange(unread_at_, 0)).append(*text);
+        known_ += is_counted_ ? 0 : static_cast<std::uint64_t>(std::ranges::count(*text, '\n'));
         if (has_read_all_ && (unread_.empty() ? is_too_long_ : !unread_.ends_with('\n'))) {
             unread_ += '\n';
             ++known_;
         }
-    }
-    if (line_number_ == 0 && !failure_ && options_.is_strict) {
-        failure_ = refuse_utf16(unread_);
     }
 }
 
@@ -207,19 +259,13 @@ std::optional<MapInput> InputLines::next() {
                       envelope::sha256_hex(base::as_bytes(line.text)).substr(0, 8) +
                       options_.suffix;
     }
-    if (std::error_code ignored; line_number_ == 1) {
-        if (const std::optional<base::Error> why = refuse_utf16(line.text)) {
-            complain("warning: " + why->detail);
-        } else if (line.text.starts_with(list_order_mark) && options_.strips_order_mark) {
-            line.text.erase(0, list_order_mark.size());
-        } else if (line.text.starts_with(list_order_mark)) {
-            complain("warning: the first line has a byte order mark, which --strip-bom removes");
-        }
-        if (std::filesystem::is_regular_file(line.text, ignored)) {
-            complain(
-                "each line is sent as text: to send the files that the lines name, use "
-                "--files-from -");
-        }
+    // The hash includes a byte order mark, because the outputs of earlier releases have such names.
+    line.text.erase(0, line.text.size() - base::without_mark(line.text).size());
+    if (std::error_code ignored;
+        line_number_ == 1 && std::filesystem::is_regular_file(line.text, ignored)) {
+        complain(
+            "each line is sent as text: to send the files that the lines name, use "
+            "--files-from -");
     }
     return line;
 }

@@ -3,6 +3,7 @@
 
 #include <filesystem>
 
+#include "base/text_decoder.h"
 #include "cli/map/map_options.h"
 
 namespace jetway::cli {
@@ -47,6 +48,7 @@ private:
     void read_more();
 
     const MapOptions& options_;
+    base::TextDecoder decoder_;
     std::string unread_;
     std::size_t unread_at_ = 0;
     std::uint64_t line_number_ = 0;

@@ -22,7 +22,6 @@ struct MapOptions {
     bool has_folder_outputs = false;
     bool updates = false;
     bool keeps_newline = false;
-    bool strips_order_mark = false;
     bool is_strict = false;  // what would be a warning about inputs or `--out` is a failure
     bool json = false;
 

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 #include <numeric>
 
+#include "base/in_quotes.h"
 #include "cli/output.h"
 #include "envelope/digest.h"
 #include "faces/console/fields.h"
@@ -133,7 +134,9 @@ void MapReport::on_failed(const MapTask& task) {
                             {"detail", one.detail.value_or("")}});
     }
     if (is_worth_showing(failure_kind_of(task.failures.back()))) {
-        remark(task.input.text.substr(0, 200) + " has failed:");
+        const bool is_unreadable = task.failures.back().error.code == "unreadable";
+        remark((is_unreadable ? base::in_quotes(task.input.text) : task.input.text.substr(0, 200)) +
+               " has failed:");
         print_error(reason_lines_of(task.failures.back()));
     }
     if (listed_bytes_ < list_bytes_max) {

@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "cli/map/disk.h"
 #include "runtime/io/files/file_lock.h"
 #include "runtime/io/processes/child_pipe.h"
 #include "runtime/io/processes/process.h"
@@ -20,6 +21,8 @@ public:
 
     // Makes a folder inside it, and returns that one's path.
     base::Result<std::string> make(const std::string& name);
+    // The largest number before the first make().
+    std::uint64_t free_bytes() const { return free_bytes_in(path_); }
 
 private:
     base::Result<void> create();

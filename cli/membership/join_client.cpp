@@ -125,8 +125,10 @@ private:
     base::Result<void> check_issuer(const std::string& ca, const std::string& record) const {
         const std::string not_sent = ", so the secret was not sent";
         if (!token_.is_for_ca(ca)) {
-            return base::Error{"certificate", issuer_has_other_ca + not_sent +
-                                                  ". If ca.pem has changed, get a new token"};
+            return base::Error{"certificate",
+                               "its CA is not that of the token" + not_sent +
+                                   ". If ca.pem has changed, get a new token",
+                               base::Cause::of(issuer_has_other_ca)};
         }
         const auto trust = io::TlsContext::trusting(ca);
         const io::Certificate* peer = channel_->stream().peer_certificate();
@@ -195,6 +197,9 @@ base::Error failure_of_all(const std::list<JoinAttempt>& attempts, const enrollm
             (why.code == "certificate" && failure.code != "overloaded" &&
              (attempts.size() == 1 || why.detail != not_the_issuer))) {
             failure.code = why.code;
+        }
+        if (why.cause.code == issuer_has_other_ca) {
+            failure.cause = why.cause;
         }
         failure.detail += (address == token.addresses.begin() ? " at " : "; at ") +
                           address->text() + ": " + why.detail;

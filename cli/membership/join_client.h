@@ -12,8 +12,8 @@ namespace jetway::cli {
 
 // The cause of the errors of ask_to_join() after which the same request may succeed.
 inline constexpr const char* issuer_unavailable = "issuer-unavailable";
-// An error's text has these words if an issuer has answered with another `ca.pem`.
-inline constexpr const char* issuer_has_other_ca = "its CA is not that of the token";
+// The cause of an error if an issuer has answered with another `ca.pem`.
+inline constexpr const char* issuer_has_other_ca = "other-ca";
 
 // Tries the token's addresses a second apart. It sends `request` only to the issuer or its standby,
 // with a certificate from the token's CA, and only if the clocks allow a link. The answer has `machine`, `certificate` and `ca`.

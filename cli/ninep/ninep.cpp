@@ -9,6 +9,7 @@
 #include <memory>
 #include <sstream>
 
+#include "base/text_decoder.h"
 #include "cli/ninep/ninep_client.h"
 #include "cli/options.h"
 #include "cli/output.h"
@@ -63,14 +64,19 @@ std::string whole_stdin() {
     return all;
 }
 
-// Reads the next line of stdin. False if there is none.
-bool read_line(std::string& line) {
-    line.clear();
-    int c = 0;
-    while ((c = std::fgetc(stdin)) != EOF && c != '\n') {
-        line += static_cast<char>(c);
+// Reads up to the end of the next line of stdin, or a little further. Empty at the end.
+base::Result<std::string> read_lines(base::TextDecoder& decoder) {
+    std::string text;
+    for (int c = 0; c != EOF && !text.ends_with('\n');) {
+        c = std::fgetc(stdin);
+        const base::Result<std::string> more =
+            decoder.feed(std::string(c == EOF ? 0 : 1, static_cast<char>(c)));
+        if (!more) {
+            return more.error();
+        }
+        text += *more;
     }
-    return c != EOF || !line.empty();
+    return text;
 }
 
 std::string mode_text(std::uint32_t mode) {
@@ -285,8 +291,15 @@ int run_rdwr(const NinepVerb& verb) {
             return once(verb.has_data ? verb.data : whole_stdin(), false);
         }
         int code = exit_yes;
-        for (std::string line; code == exit_yes && !client.interrupted() && read_line(line);) {
-            code = once(line, true);
+        for (base::TextDecoder decoder; code == exit_yes && !client.interrupted();) {
+            const base::Result<std::string> text = read_lines(decoder);
+            if (!text || text->empty()) {
+                return text ? exit_yes : fail("stdin", text.error());
+            }
+            std::istringstream lines(*text);
+            for (std::string line; code == exit_yes && std::getline(lines, line);) {
+                code = once(std::string(base::without_mark(line)), true);
+            }
         }
         return code;
     });

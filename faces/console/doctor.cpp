@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "base/released_sentences.h"
 #include "base/report.h"
 #include "faces/console/causes.h"
 #include "faces/console/doctor_events.h"
@@ -58,6 +59,7 @@ public:
             catalog(router);
             settings(router);
             certificate(router);
+            ca(router);
         }
         revocations();
         access_rules();
@@ -400,11 +402,11 @@ private:
                                                                : " from terminal " + terminal) +
                 " refused with `" + code + "`: " + text_at(row, "why") + " (last " +
                 format_age(number_at(row, "lastMs")) + " ago)";
-            const bool by_access_rule = cause_at(row).code == base::cause::access_rule;
-            const bool by_token = by_rule && (what.find("(its token: ") != std::string::npos ||
-                                              what.find(" is confined, ") != std::string::npos);
+            const std::string cause = cause_at(row).code;
+            const bool by_access_rule = cause == base::cause::access_rule;
             // Commands such as `pools` ask every router, also when they run at a confined member.
-            const bool is_question = by_token && text_at(row, "why").ends_with("ask other routers");
+            const bool is_question = by_rule && cause == base::cause::confined_question;
+            const bool by_token = is_question || (by_rule && cause == base::cause::confined);
             if (by_token) {
                 what += "; only another token changes what a confined machine may do";
             } else if (by_rule) {
@@ -415,9 +417,7 @@ private:
             }
             // The caller of a streamed call may end before the handler's closing answer, and a
             // map cancels its spare calls or leaves them behind.
-            const bool is_harmless = text_at(row, "why") == "that connection is gone" ||
-                                     text_at(row, "why") == "its caller has cancelled it" ||
-                                     text_at(row, "why") == "its caller has ended";
+            const bool is_harmless = cause == base::cause::caller_gone;
             add((by_rule && !is_question) || code == "overloaded" ? Severity::error
                 : is_harmless || is_question                      ? Severity::note
                                                                   : Severity::warning,
@@ -508,6 +508,22 @@ private:
         }
     }
 
+    void ca(const RouterAnswers& router) {
+        const Json& certificate = object_at(router.status, "certificate");
+        if (!flag_at(certificate, "caEndsSoon")) {
+            return;
+        }
+        const std::uint64_t left_ms = number_at(certificate, "caExpiresInMs");
+        const bool has_issuer = !text_at(certificate, "issuer").empty();
+        add(left_ms == 0 ? Severity::error : Severity::warning, router.machine,
+            (left_ms == 0 ? "its CA has expired" : "its CA expires in " + format_age(left_ms)) +
+                ", and no certificate is valid beyond that: make a new CA, and follow \"" +
+                (has_issuer && left_ms == 0 ? "Start again" : "Replace the CA") +
+                "\" in the manual's " + (has_issuer ? "joining.md" : "certificates.md"),
+            "jetway certs --help",
+            "CA ends " + std::to_string(number_at(certificate, "caExpiresUnixMs")));
+    }
+
     void revocations() {
         RevocationCount count;
         for (const RouterAnswers& router : routers_) {
@@ -515,8 +531,7 @@ private:
         }
         // Routers still offer a former CA's revocations, which a newer member refuses.
         for (Finding& finding : found_) {
-            if (count.has_former() && finding.kind.starts_with("the revocation of ") &&
-                finding.kind.ends_with("by a CA that this router trusts")) {
+            if (count.has_former() && base::is_untrusted_revocation(finding.kind)) {
                 finding.severity = Severity::note;
             }
         }

@@ -4,6 +4,7 @@
 #include <map>
 #include <set>
 
+#include "base/released_sentences.h"
 #include "base/report.h"
 #include "faces/console/causes.h"
 #include "faces/console/doctor_fleet.h"
@@ -52,18 +53,14 @@ bool has_refusal(const RouterAnswers& router, const Json& fields) {
 bool is_caused_by_outsider(const Json& event) {
     const std::string name = text_at(event, "event");
     const Json& fields = object_at(event, "fields");
-    const std::string why = text_at(fields, "why");
-    const auto says = [&why](const char* words) { return why.find(words) != std::string::npos; };
+    const std::string cause = cause_at(fields).code;
     if (name == base::event::handshake_refused) {
-        const bool is_of_member = why.starts_with("certificate of ") && !says("not made by our CA");
-        const bool is_overload = text_at(fields, "code") == "handshakes" ||
-                                 (says("gave up") && cause_at(fields).code != base::cause::hang_up);
-        return !is_of_member && !is_overload;
+        return cause != base::cause::invalid_certificate && cause != base::cause::overload &&
+               text_at(fields, "code") != "handshakes";
     }
     return name == base::event::limit_reached && text_at(fields, "limit") == "joins" &&
-           (says("doesn't know this token") || says("unexpected request") ||
-            says("needs a certificate") || says("was cancelled") || says(" revoked") ||
-            says("token has expired") || says("been used") || says("this is the standby"));
+           (cause == base::cause::not_invited || cause == base::cause::revoked ||
+            (cause.empty() && base::is_old_refusal_of_uninvited(text_at(fields, "why"))));
 }
 
 // True if the router's present state, or a later event, shows that the trouble has ended.

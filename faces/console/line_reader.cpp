@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "base/text_decoder.h"
+
 namespace jetway::console {
 
 namespace {
@@ -90,7 +92,7 @@ std::optional<LineReader::Line> LineReader::next() {
             if (std::exchange(skipping_, false)) {
                 continue;
             }
-            return Line{std::exchange(line_, {})};
+            return Line{std::string(base::without_mark(std::exchange(line_, {})))};
         }
         if (skipping_) {
             continue;

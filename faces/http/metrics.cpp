@@ -431,6 +431,16 @@ private:
         if (const Json& issuer = at(certificate, "issuer"); issuer.is_string() && issuer != "") {
             out_.add({}, at(certificate, "renewalOverdue") == true ? 1 : 0);
         }
+        const Json& ca_ends_soon = at(certificate, "caEndsSoon");
+        gauge("jetway_ca_expiry_timestamp_seconds",
+              "When the CA of this machine's certificate expires.");
+        if (ca_ends_soon.is_boolean()) {
+            out_.add({}, number(certificate, "caExpiresUnixMs") * milli);
+        }
+        gauge("jetway_ca_ends_soon", "1 if it is time to replace that CA.");
+        if (ca_ends_soon.is_boolean()) {
+            out_.add({}, ca_ends_soon == true ? 1 : 0);
+        }
         gauge("jetway_issuer_reachable", "1 if this machine reaches the issuer or its standby.");
         if (const Json& can_renew = at(certificate, "canRenew"); can_renew.is_boolean()) {
             out_.add({}, can_renew == true ? 1 : 0);

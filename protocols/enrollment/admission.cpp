@@ -17,8 +17,12 @@ base::Error refusal(std::string why) {
     return {"forbidden", std::move(why)};
 }
 
+base::Error uninvited(std::string why, const char* code = "forbidden") {
+    return {code, std::move(why), base::Cause::of(base::cause::not_invited)};
+}
+
 base::Error revoked_refusal() {
-    return refusal("this machine was revoked: get a new token with `jetway invite`");
+    return uninvited("this machine was revoked: get a new token with `jetway invite`");
 }
 
 base::Error self_revoked_refusal() {
@@ -216,7 +220,7 @@ bool can_return(const Member& earlier, const JoinRequest& request, std::int64_t 
 
 base::Result<Verdict> choose_member(const JoinRequest& request, const Facts& facts) {
     if (facts.key_revoked_before(request.token) > 0) {
-        return refusal("the token was cancelled, and its machines are revoked");
+        return uninvited("the token was cancelled, and its machines are revoked");
     }
     if (request.earlier && can_return(*request.earlier, request, facts.now)) {
         const bool has_same_token = request.earlier->claims.token == request.token;
@@ -229,17 +233,18 @@ base::Result<Verdict> choose_member(const JoinRequest& request, const Facts& fac
         }
     }
     if (facts.copied_at && !(request.invitation && request.invitation->is_ephemeral)) {
-        return base::Error{
-            "overloaded",
-            "this is the standby, which admits only ephemeral members with tokens that it knows"};
+        return uninvited(
+            "this is the standby, which admits only ephemeral members with tokens that it knows",
+            "overloaded");
     }
     if (!request.invitation && facts.is_restored && facts.standby_heard_at == 0) {
-        return base::Error{"overloaded",
-                           "the issuer doesn't know this token, but it was restored from a backup, "
-                           "and has not heard from its standby yet"};
+        return uninvited(
+            "the issuer doesn't know this token, but it was restored from a backup, "
+            "and has not heard from its standby yet",
+            "overloaded");
     }
     if (!request.invitation) {
-        return refusal("the issuer doesn't know this token: get a new one with `jetway invite`");
+        return uninvited("the issuer doesn't know this token: get a new one with `jetway invite`");
     }
     if (request.key.empty()) {
         return base::Error{"certificate", "the signing request is malformed"};

@@ -206,20 +206,21 @@ base::Result<void> check_machine_name(std::string_view name) {
 }
 
 base::Result<void> check_is_open(const Invitation& invitation, std::int64_t now) {
-    const std::string remedy = ": get a new one with `jetway invite`";
+    const auto closed = [](const std::string& why) {
+        return base::Error{"forbidden", why + ": get a new one with `jetway invite`",
+                           base::Cause::of(base::cause::not_invited)};
+    };
     if (invitation.is_cancelled) {
-        return base::Error{"forbidden", "the token was cancelled" + remedy};
+        return closed("the token was cancelled");
     }
     if (invitation.all_uses_left() == 0) {
-        return base::Error{"forbidden", "the token has been used" + remedy};
+        return closed("the token has been used");
     }
     if (now >= invitation.expires) {
-        return base::Error{"forbidden", "the token has expired" + remedy};
+        return closed("the token has expired");
     }
     if (invitation.is_restored) {
-        return base::Error{
-            "forbidden",
-            "the issuer was restored from a backup, so the token may have been used" + remedy};
+        return closed("the issuer was restored from a backup, so the token may have been used");
     }
     return {};
 }

@@ -19,6 +19,11 @@ struct Validity {
     // A machine has two thirds of the lifetime to reach its issuer.
     std::int64_t renew_at() const { return from + (until - from + 2) / 3; }
     std::int64_t overdue_at() const { return until - (until - from) / 3; }
+    // Replacing a CA takes work at every machine, so its end is announced up to half a year ahead.
+    std::int64_t ca_warning_at() const {
+        constexpr std::int64_t notice_max = std::int64_t{180} * 24 * 3'600;
+        return until - std::min(notice_max, (until - from) / 10);
+    }
     bool includes(std::int64_t now) const { return from <= now && now <= until; }
     base::Duration retry_delay() const {
         constexpr std::int64_t delay_max = 60;

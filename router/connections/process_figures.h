@@ -34,6 +34,8 @@ struct ProcessFigures {
         std::int64_t left_ms = 0;  // by this machine's clock; below 0 if it has expired
         std::string issuer{};      // the machine that renews it; empty if none does
         bool is_renewal_overdue = false;
+        std::int64_t ca_expires_unix_ms = 0;  // 0 if the router lacks the CA's certificate
+        bool ca_ends_soon = false;
     };
     std::optional<Certificate> certificate{};
     // The best token of one pattern of ephemeral members.

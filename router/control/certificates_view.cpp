@@ -18,6 +18,13 @@ nlohmann::ordered_json certificate_json(const ProcessFigures& figures) {
         {"expired", figures.certificate->left_ms < 0},
         {"issuer", figures.certificate->issuer},
         {"renewalOverdue", figures.certificate->is_renewal_overdue}};
+    if (figures.certificate->ca_expires_unix_ms > 0) {
+        answer["caExpiresUnixMs"] = figures.certificate->ca_expires_unix_ms;
+        answer["caExpiresInMs"] = std::max<std::int64_t>(
+            0, figures.certificate->left_ms + figures.certificate->ca_expires_unix_ms -
+                   figures.certificate->expires_unix_ms);
+        answer["caEndsSoon"] = figures.certificate->ca_ends_soon;
+    }
     if (!figures.issuer_state || figures.certificate->issuer.empty()) {
         return answer;
     }

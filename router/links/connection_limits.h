@@ -62,8 +62,8 @@ public:
 
     // Counts and reports that `owner` has reached a limit: see limit_reached().
     void note(const std::string& limit, const std::string& owner, const std::string& why,
-              base::Instant now) {
-        log_.note(limit, owner, why, now, reports_);
+              base::Instant now, const base::Cause& cause = {}) {
+        log_.note(limit, owner, why, now, reports_, cause);
     }
     // How often each limit was reached.
     const std::map<std::string, std::uint64_t>& reached() const { return log_.counts(); }

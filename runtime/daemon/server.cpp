@@ -307,7 +307,9 @@ router::ProcessFigures Server::figures() {
             .expires_unix_ms = 1'000 * expires,
             .left_ms = 1'000 * expires - static_cast<std::int64_t>(io::wall_clock_ms()),
             .issuer = issuer_role_.appointment().issuer,
-            .is_renewal_overdue = renewal_.is_overdue()};
+            .is_renewal_overdue = renewal_.is_overdue(),
+            .ca_expires_unix_ms = tls_->own_ca() ? 1'000 * tls_->own_ca()->not_after : 0,
+            .ca_ends_soon = ca_ends_soon(*tls_, unix_seconds())};
         figures.issuer_state = [this] { return issuer_role_.state(); };
         figures.issued = [this] { return issuing_.issued(); };
     }

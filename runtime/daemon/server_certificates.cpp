@@ -61,6 +61,9 @@ void Server::report_validity() {
     validity_timer_.cancel();
     if (tls_) {
         report(validity(*tls_->own(), unix_seconds(), !options_.machine.security.issuer.empty()));
+        if (const auto& ca = tls_->own_ca(); ca && ca_ends_soon(*tls_, unix_seconds())) {
+            report(ca_warning(*ca));
+        }
         validity_timer_.set(loop_.now() + report_interval);
     }
 }

@@ -105,7 +105,7 @@ void Listener::accept(std::unique_ptr<io::Stream> socket) {
         const bool is_overloaded = tcp.silence >= shared_.admission.limits().timeout;
         refuse(socket->peer_name(),
                {"timeout", "the peer gave up before this router had time for it",
-                is_overloaded ? base::Cause() : base::Cause::of(base::cause::hang_up)});
+                base::Cause::of(is_overloaded ? base::cause::overload : base::cause::hang_up)});
         return;
     }
     if (const auto bound = shared_.admission.admit(host_of(*socket, at_))) {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "cli/map/disk.h"
+#include "cli/map/disk_budget.h"
 #include "cli/map/transfer_turns.h"
 
 namespace jetway::cli {
@@ -131,6 +132,17 @@ TEST_SUITE("map") {
         CHECK(turns.is_left_behind(file));
         file.arrived = file.size;
         CHECK_FALSE(turns.is_left_behind(file));
+    }
+
+    TEST_CASE("a worker takes the inputs that fit with their outputs, and always the first") {
+        DiskBudget budget;
+        CHECK(budget.room_for(400, {.free_bytes = 10}) == 1);
+        const std::vector<DiskBudget::Job> running{{.input = 400}};
+        CHECK(budget.room_for(400, {.free_bytes = 1'600, .jobs = running}) == 0);
+        budget.on_output(400, 100);
+        CHECK(budget.room_for(400, {.free_bytes = 1'600, .jobs = running}) == 3);
+        budget.on_full(400);
+        CHECK(budget.room_for(400, {.free_bytes = 1'600, .jobs = running}) == 1);
     }
 
     TEST_CASE("no name in a worker's folder leads out of it") {

@@ -24,6 +24,12 @@ TEST_SUITE("cli.payload") {
         CHECK(packed("") == base::Bytes{0xa0});
     }
 
+    TEST_CASE("JSON may be UTF-16, and text in UTF-16 is refused with the cause") {
+        const std::string wide("\xFF\xFE\x37\0", 4);
+        CHECK(packed(wide, true) == base::Bytes{7});
+        CHECK(pack_payload(wide, false, false).error().detail.starts_with("the data is UTF-16"));
+    }
+
     TEST_CASE("invalid text and invalid JSON are usage errors") {
         CHECK(pack_payload("\xff", false, false).error().code == "usage");
         CHECK(pack_payload("{", true, false).error().code == "usage");

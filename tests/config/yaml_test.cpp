@@ -159,6 +159,23 @@ TEST_SUITE("config.yaml") {
         CHECK(read(text).problems.empty());
     }
 
+    TEST_CASE("a surrogate pair is one character in double quotes, and text elsewhere") {
+        const std::string_view text =
+            R"({"a": "x\ud83d\ude00", b: '\ud83d\ude00', c: "\\ud83d\\ude00"})";
+        Problems problems;
+        const std::optional<YamlNode> root =
+            parse_yaml(text, problems, MergedKeys::in_place, SurrogatePairs::allowed);
+        REQUIRE(root);
+        CHECK(root->find("a")->text == "x\U0001F600");
+        CHECK(root->find("b")->text == R"(\ud83d\ude00)");
+        CHECK(root->find("c")->text == R"(\ud83d\ude00)");
+        CHECK(first_problem(read(text)).find("ensure_ascii=False") != std::string::npos);
+    }
+
+    TEST_CASE("a file in UTF-16 is refused with the cause") {
+        CHECK(first_problem(read({"\xFF\xFEx\0:\0", 6})).find("UTF-16") != std::string::npos);
+    }
+
     TEST_CASE("a text cut short at any byte never throws") {
         const std::string text =
             "a: &x {k: [1, 'two', \"th\\nree\"]}\nb: *x\nc: |\n  block\n  text\n? d\n: !!str e\n";

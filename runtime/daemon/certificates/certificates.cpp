@@ -2,6 +2,7 @@
 
 #include <filesystem>
 
+#include "protocols/enrollment/validity.h"
 #include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
@@ -112,6 +113,19 @@ base::Report validity(const io::Certificate& certificate, std::int64_t now, bool
             "its key usage doesn't allow serverAuth, so nobody can dial this router");
     }
     return report;
+}
+
+bool ca_ends_soon(const io::TlsContext& tls, std::int64_t now) {
+    const std::optional<io::Certificate>& ca = tls.own_ca();
+    return ca && now >= enrollment::Validity{ca->not_before, ca->not_after}.ca_warning_at();
+}
+
+base::Report ca_warning(const io::Certificate& ca) {
+    return {base::Report::Level::warning,
+            base::event::certificate,
+            {{"of", ca.subject()},
+             {"valid_until", io::date_of(ca.not_after)},
+             {"why", "all certificates end with this CA; see `jetway doctor`"}}};
 }
 
 }  // namespace jetway::daemon

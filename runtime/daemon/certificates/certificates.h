@@ -26,4 +26,8 @@ base::Result<std::shared_ptr<const io::TlsContext>> load_certificates(
 base::Report validity(const io::Certificate& certificate, std::int64_t now,
                       bool is_renewed = false);
 
+// True if it is time to replace the CA of our own certificate.
+bool ca_ends_soon(const io::TlsContext& tls, std::int64_t now);
+base::Report ca_warning(const io::Certificate& ca);
+
 }  // namespace jetway::daemon

@@ -19,7 +19,8 @@ base::Result<std::string> check_certificate(const std::string& pem,
                                             const router::Revocations& revocations) {
     const base::Result<io::Certificate> certificate = io::parse_certificate(pem);
     if (!certificate) {
-        return base::Error{"bad-frame", "`check` needs a certificate"};
+        return base::Error{"bad-frame", "`check` needs a certificate",
+                           base::Cause::of(base::cause::not_invited)};
     }
     if (const auto why = revocations.why_revoked(peer_certificate(*certificate))) {
         return base::Error{"forbidden", *why, base::Cause::of(base::cause::revoked)};
@@ -99,14 +100,14 @@ void Issuing::accept(std::unique_ptr<io::Stream> stream) {
 
 void Issuing::refuse(Session& session, const base::Error& why) {
     carriers_.router().note_limit(session.is_member() ? "renewals" : "joins", session.address,
-                                  why.detail, carriers_.loop().now());
+                                  why.detail, carriers_.loop().now(), why.cause);
     const bool is_errno = why.code.starts_with('E');  // only its files fail in that way
     session.channel->refuse(
         {why.code, why.detail, is_errno ? base::Cause::of(base::cause::storage) : why.cause});
 }
 
 bool Issuing::on_message(Session& session, const enrollment::Message& message) {
-    base::Error why{"bad-frame", "unexpected request"};
+    base::Error why{"bad-frame", "unexpected request", base::Cause::of(base::cause::not_invited)};
     if (!registrar_) {
         why = {"forbidden", "this machine is not the `security.issuer`"};
     } else if (message.request == "ca" && !std::exchange(session.has_sent_ca, true)) {
@@ -201,7 +202,8 @@ base::Error Issuing::throttled(const std::string& address, const std::string& se
         return why;
     }
     if (!throttle_.allows(address, now)) {
-        return {"overloaded", "too many attempts from this address have failed, and " + why.detail};
+        return {"overloaded", "too many attempts from this address have failed, and " + why.detail,
+                why.cause};
     }
     throttle_.note_failure(address, now);
     return why;

@@ -170,6 +170,10 @@ void CopyFollower::store(const base::Result<CopyMessage>& update) {
 
 void CopyFollower::finish(const base::Result<void>& result) {
     problem_ = result ? "" : result.error().detail;
+    if (!result) {
+        // The issuer then answers the next report at once, which ends the problem.
+        report_.unix_ms = 0;
+    }
     timer_.set(carriers_.loop().now() + (result ? copy_pause : copy_retry_delay));
     on_round_(result && report_.unix_ms > 0);
 }

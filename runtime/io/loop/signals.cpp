@@ -1,5 +1,6 @@
 #include "runtime/io/loop/signals.h"
 
+#include <unistd.h>
 #include <uv.h>
 
 #include <atomic>
@@ -20,12 +21,39 @@ std::atomic<std::uint64_t> debounce_end{0};  // by uv_hrtime(); global, as signa
 
 void end_unless_duplicate(int number) {
     if (uv_hrtime() >= debounce_end) {
-        std::signal(number, SIG_DFL);
-        std::raise(number);
+        end_by_signal(number);
+    }
+}
+
+void replace_default_actions() {
+    struct sigaction ending {};
+    ending.sa_handler = end_unless_duplicate;
+    ending.sa_flags = SA_RESTART;
+    sigfillset(&ending.sa_mask);
+    for (const int number : {SIGINT, SIGTERM}) {
+        struct sigaction current {};
+        if (::sigaction(number, nullptr, &current) == 0 && current.sa_handler == SIG_DFL) {
+            ::sigaction(number, &ending, nullptr);
+        }
     }
 }
 
 }  // namespace
+
+void end_by_signal(int number) {
+    constexpr int status_of_signal = 128;
+    if (::getpid() == 1) {
+        ::_exit(status_of_signal + number);
+    }
+    std::signal(number, SIG_DFL);
+    std::raise(number);
+}
+
+void obey_signals_as_first_process() {
+    if (::getpid() == 1) {
+        replace_default_actions();
+    }
+}
 
 Signals::Signals(Loop& loop, const std::vector<int>& numbers, std::function<void(int)> on_signal)
     : on_signal_(std::make_shared<std::function<void(int)>>(std::move(on_signal))) {
@@ -51,22 +79,15 @@ Signals::Signals(Loop& loop, const std::vector<int>& numbers, std::function<void
 }
 
 Signals::~Signals() {
-    if (uv_hrtime() >= debounce_end) {
+    if (uv_hrtime() >= debounce_end && ::getpid() != 1) {
         return;
     }
-    struct sigaction debounce {};
-    debounce.sa_handler = end_unless_duplicate;
-    debounce.sa_flags = SA_RESTART;
-    sigfillset(&debounce.sa_mask);
+    sigset_t all;
+    sigfillset(&all);
     sigset_t mask;
-    ::pthread_sigmask(SIG_BLOCK, &debounce.sa_mask, &mask);
+    ::pthread_sigmask(SIG_BLOCK, &all, &mask);
     handles_.clear();  // libuv restores the default action
-    for (const int number : {SIGINT, SIGTERM}) {
-        struct sigaction current {};
-        if (::sigaction(number, nullptr, &current) == 0 && current.sa_handler == SIG_DFL) {
-            ::sigaction(number, &debounce, nullptr);
-        }
-    }
+    replace_default_actions();
     ::pthread_sigmask(SIG_SETMASK, &mask, nullptr);
 }
 

@@ -11,6 +11,12 @@
 
 namespace jetway::io {
 
+// Ends the process as the signal's default action does. The kernel ignores that action for the first
+// process of a container, which therefore exits with 128 plus the signal's number.
+void end_by_signal(int number);
+// Lets SIGINT and SIGTERM end such a process, too, whenever no Signals watches them.
+void obey_signals_as_first_process();
+
 class Signals {
 public:
     // `numbers` are signals such as SIGTERM. The callback may destroy the Signals.

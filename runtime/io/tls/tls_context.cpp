@@ -50,6 +50,27 @@ bool lacks_root(const std::vector<OwnedX509>& all) {
     });
 }
 
+// A CA can have several certificates with the same key. The one that lasts longest counts.
+std::optional<Certificate> first_ca_to_expire(X509* below, std::vector<X509*> cas) {
+    const auto end_of = [](const X509* one) { return certificate_of(*one).not_after; };
+    std::optional<Certificate> first;
+    while (true) {
+        const auto issuers = std::partition(cas.begin(), cas.end(), [below](X509* ca) {
+            return X509_check_issued(ca, below) != X509_V_OK ||
+                   X509_verify(below, X509_get0_pubkey(ca)) != 1;
+        });
+        ERR_clear_error();
+        if (issuers == cas.end()) {
+            return first;
+        }
+        below = *std::ranges::max_element(issuers, cas.end(), {}, end_of);
+        cas.erase(issuers, cas.end());
+        if (!first || end_of(below) < first->not_after) {
+            first = certificate_of(*below);
+        }
+    }
+}
+
 // An OpenSSL that is linked in knows only the paths of the system that built it. If this system
 // doesn't have them, the first of the usual bundles takes their place.
 void load_bundle_of_other_systems(SSL_CTX* context) {
@@ -280,6 +301,11 @@ base::Result<void> TlsContext::show_text(const std::string& text, const TlsFiles
     if (SSL_CTX_use_PrivateKey(native_, key->get()) != 1) {
         return wrong(files.key + " holds a key that can't be used");
     }
+    std::vector<X509*> cas = cas_;
+    for (const OwnedX509& between : *chain) {
+        cas.push_back(between.get());
+    }
+    own_ca_ = first_ca_to_expire(own.get(), std::move(cas));
     own_ = certificate_of(*own);
     own_->for_clients = X509_check_purpose(own.get(), X509_PURPOSE_SSL_CLIENT, 0) == 1;
     own_->for_servers = X509_check_purpose(own.get(), X509_PURPOSE_SSL_SERVER, 0) == 1;

@@ -49,6 +49,8 @@ public:
 
     // Our own certificate, if we have one. It may have expired.
     const std::optional<Certificate>& own() const { return own_; }
+    // Of the CAs between that certificate and its root, the one that expires first.
+    const std::optional<Certificate>& own_ca() const { return own_ca_; }
 
     // True if one of the trusted CAs has signed the message, as Issuer::sign() does.
     bool is_signed_by_ca(base::ByteView message, base::ByteView signature) const {
@@ -75,6 +77,7 @@ private:
 
     ssl_ctx_st* native_;
     std::optional<Certificate> own_;
+    std::optional<Certificate> own_ca_;
     std::string ca_text_;
     std::string key_text_;
     std::string certificate_text_;

@@ -59,22 +59,25 @@ base::Error refused_by_us(const RefusedCertificate& refused, const std::string& 
     const bool is_ca = refused.depth > 0;
     const std::string whose =
         std::string(is_ca ? "certificate of the CA " : "certificate of ") + shown.subject();
+    const auto invalid = [&whose](const std::string& how) {
+        return certificate_error(whose + how, base::Cause::of(base::cause::invalid_certificate));
+    };
     switch (refused.error) {
         case X509_V_ERR_CERT_HAS_EXPIRED:
-            return certificate_error(
-                whose + " expired " + date_of(shown.not_after) + "; " +
+            return invalid(
+                " expired " + date_of(shown.not_after) + "; " +
                 (is_ca ? invalid_ca_remedy
                        : make_one +
                              std::string(". If it is not that late, set this machine's clock")));
         case X509_V_ERR_CERT_NOT_YET_VALID:
-            return certificate_error(
-                whose + " is not valid before " + date_and_time_of(shown.not_before) + ": " +
+            return invalid(
+                " is not valid before " + date_and_time_of(shown.not_before) + ": " +
                 (is_ca ? invalid_ca_remedy : std::string("check the clocks, or ") + make_one));
         case X509_V_ERR_HOSTNAME_MISMATCH:
         case X509_V_ERR_IP_ADDRESS_MISMATCH:
             if (shown.names.empty() && shown.addresses.empty()) {
-                return certificate_error(whose + " lacks the subject alternative name " + expected +
-                                         ", and a common name doesn't count");
+                return invalid(" lacks the subject alternative name " + expected +
+                               ", and a common name doesn't count");
             }
             return certificate_error("certificate is for " + list(shown) + ", but " + expected +
                                          " was expected there: is the address right?",
@@ -93,11 +96,10 @@ base::Error refused_by_us(const RefusedCertificate& refused, const std::string& 
                 "those of all machines with "
                 "the same `jetway certs`, or add the intermediate CAs to its file");
         case X509_V_ERR_INVALID_PURPOSE:
-            return certificate_error(
-                whose + " has the wrong key usage: a router needs both serverAuth and clientAuth");
+            return invalid(
+                " has the wrong key usage: a router needs both serverAuth and clientAuth");
         default:
-            return certificate_error(
-                whose + " is refused: " + X509_verify_cert_error_string(refused.error));
+            return invalid(std::string(" is refused: ") + X509_verify_cert_error_string(refused.error));
     }
 }
 

@@ -171,12 +171,26 @@ class Outputs(GatedMesh):
         self.assertEqual(done.stdout, "1\n2\n")
         self.fails(self.at("hub", "map", "work", "--strict", inside=WITH_UTF16), 2, "UTF-16")
 
-    def test_lines_keep_their_byte_order_mark_and_their_encoding(self):
-        self.worker("wc -c")
-        marked, wide = self.at("hub", "map", "work", stdin="\ufeffab"), self.at("hub", "map", "work", inside=WITH_UTF16)
-        self.assertEqual((self.succeeds(marked), self.succeeds(wide)), ("5\n", "4\n"))
-        self.assertIn("--strip-bom", marked.stderr)
-        self.assertIn("UTF-16", wide.stderr)
+    def test_lists_from_windows_give_the_same_lines(self):
+        self.write({"é": b"1", "b": b"2"})
+        self.worker("cat")
+        for encoding in "utf-8", "utf-16-le", "utf-16-be":
+            with self.subTest(encoding):
+                saved = self.world.folder / encoding
+                saved.write_bytes("\ufeffé\r\n\ufeffb\r\n".encode(encoding))
+                piped = ["sh", "-c", 'cat "$0" | "$@"', saved]
+                self.assertEqual(self.succeeds(self.at("hub", "map", "work", inside=piped)), "é\nb\n")
+                done = self.at("hub", "map", "work", "--files-from", saved, "--out", self.out / encoding,
+                               inside=["env", "-C", self.inputs])
+                self.fails(done, 0, "2 done")
+
+    def test_a_wrong_list_of_files_says_what_is_wrong(self):
+        self.write({"a": b"1"})
+        self.worker("cat")
+        listing = ("hub", "map", "work", "--out", self.out, "--files-from")
+        self.fails(self.at(*listing, "-", stdin="a \n", inside=["env", "-C", self.inputs]), 1, "ends with a space")
+        self.fails(self.at(*listing, "-", stdin='"a"\n', inside=["env", "-C", self.inputs]), 1, "The quotes")
+        self.fails(self.at(*listing, "/dev/zero"), 2, "it is no list")
 
     def test_an_input_that_grows_runs_again(self):
         self.write({"a": b"half"})
@@ -203,6 +217,14 @@ class Causes(GatedMesh):
         small = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs -o size=400k none "$0"; exec "$@"', self.scratch]
         self.worker(COPY, "--files", machine="hub", inside=small)
         self.worker(COPY, "--files")
+        self.succeeds(self.map(timeout=60))
+        self.assertTrue(self.outputs() == files)
+
+    @needs_namespaces
+    def test_a_worker_fetches_only_the_inputs_that_its_disk_holds(self):
+        files = self.write({str(number): bytes(400_000) for number in range(6)})
+        small = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs -o size=1m none "$0"; exec "$@"', self.scratch]
+        self.worker(COPY, "--files", inside=small)
         self.succeeds(self.map(timeout=60))
         self.assertTrue(self.outputs() == files)
 

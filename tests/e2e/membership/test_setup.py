@@ -44,6 +44,15 @@ class Clocks(JoinedMesh):
         self.start("hub")
         self.add("laptop")
 
+    def test_doctor_warns_months_before_the_ca_ends(self):
+        self.init_at("+0")
+        for days, is_near in (3400, False), (3500, True):
+            hub = self.world.router(self.file("hub"), "hub", env={**os.environ, **self.clock(f"+{days}d")}).ready()
+            until(lambda hub=hub: not hub.ask("status")["certificate"]["expired"], what="a new certificate")
+            self.assertEqual("its CA expires in" in run_jetway("doctor", socket=hub.socket).stdout, is_near)
+            self.assertEqual(hub.ask("status")["certificate"]["caEndsSoon"], is_near)
+            hub.end()
+
     def test_the_clock_was_decades_behind_during_init(self):
         self.init_at("-40y")
         self.start("hub")

@@ -51,11 +51,12 @@ tests:
       - {series: 'jetway_issuer_reachable{machine="gpu"}', values: 1+0x9 0+0x10}
       - {series: 'jetway_standby_copy_age_seconds{machine="hub"}', values: 1+0x9 200+60x10}
       - {series: 'jetway_token_ends_soon{machine="hub",fleet="gpu"}', values: 0+0x9 1+0x10}
+      - {series: 'jetway_ca_ends_soon{machine="hub"}', values: 0+0x9 1+0x10}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 9m, exp_samples: []}
       - expr: count(ALERTS{alertstate="firing"})
         eval_time: 20m
-        exp_samples: [{labels: '{}', value: 3}]
+        exp_samples: [{labels: '{}', value: 4}]
   - interval: 1m  # an ephemeral member leaves
     input_series:
       - {series: 'jetway_info{machine="hub"}', values: 1+0x90}
