@@ -166,13 +166,13 @@ void OwnedJobs::begin_transfer(Transit& job, JobId id, const MachineEntry& machi
 
 // Every router that owns jobs answers a query about an unknown id with `absent`.
 void OwnedJobs::measure(const MachineEntry& machine, std::size_t bytes, base::Instant now) {
-    const std::size_t padding = transfer_times_.probe_bytes(machine.name, bytes, now);
-    if (padding == 0) {
+    const std::optional<std::size_t> padding = transfer_times_.next_probe(machine.name, bytes, now);
+    if (!padding) {
         return;
     }
     const JobNote probe{
-        .id = peers_.new_id(), .text = std::string(JobNote::answer_query), .padding = padding};
-    transfer_times_.on_probe_sent(machine.name, probe.id, padding, now);
+        .id = peers_.new_id(), .text = std::string(JobNote::answer_query), .padding = *padding};
+    transfer_times_.on_probe_sent(machine.name, probe.id, *padding, now);
     peers_.post({machine.name}, probe, now);
 }
 

@@ -336,7 +336,6 @@ std::vector<const MachineEntry*> WorkerPools::rivals_of(const Pool& pool,
     std::vector<const MachineEntry*> rivals;
     for (const MachineEntry* other : workers.machines()) {
         if (other != &machine && workers.has_good_worker(*other) &&
-            (kind != Spread::nearest || other->distance < machine.distance) &&
             (other->self ? kind == Spread::all : may_have_slot(other->name))) {
             rivals.push_back(other);
         }
@@ -360,13 +359,14 @@ bool WorkerPools::awaits_idler_machine(Pool& pool, const MachineEntry& machine, 
     const WaitingQueue::Entry& entry = pool.unbound.entries()[job];
     const std::size_t bytes = entry.body->size() + spread->usual_answer_bytes();
     const base::Duration tolerance = spread->transfer_tolerance(entry.transit.expires - now);
-    const bool is_large = kind != Spread::nearest && TransferTimes::may_exceed(bytes, tolerance);
+    const bool is_large = TransferTimes::may_exceed(bytes, tolerance);
     double load =
         kind == Spread::nearest ? JobSpread::last_choice_load : spread->load_of(machine.name, now);
     if (!is_large && kind != Spread::nearest && (load <= 0 || load >= pool.held_load)) {
         return load > 0;
     }
     std::vector<const MachineEntry*> rivals = rivals_of(pool, machine);
+    bool is_slow = false;
     if (is_large && !rivals.empty()) {
         const TransferTimes& times = keeper_.owned().transfer_times();
         const auto time_to = [&](const MachineEntry* one) {
@@ -375,11 +375,14 @@ bool WorkerPools::awaits_idler_machine(Pool& pool, const MachineEntry& machine, 
         const base::Duration own = time_to(&machine);
         const base::Duration least = std::min(own, time_to(std::ranges::min(rivals, {}, time_to)));
         std::erase_if(rivals, [&](const auto* one) { return time_to(one) > least + tolerance; });
-        if (own > least + tolerance) {
+        is_slow = own > least + tolerance;
+        if (is_slow) {
             load = JobSpread::last_choice_load;
-        } else if (!machine.self && machine.owns_jobs() && !times.is_measured(machine.name, now)) {
-            keeper_.owned().measure(machine,
-                                    std::min<std::size_t>(bytes, options_.terminal.max_frame), now);
+        } else if (const std::size_t size =
+                       std::min<std::size_t>(bytes, options_.terminal.max_frame);
+                   !machine.self && machine.owns_jobs() &&
+                   !times.is_measured(machine.name, size, now)) {
+            keeper_.owned().measure(machine, size, now);
             wake_at(now + 2 * JobPeers::room_check_interval);
             return true;
         }
@@ -387,7 +390,9 @@ bool WorkerPools::awaits_idler_machine(Pool& pool, const MachineEntry& machine, 
     std::vector<JobSpread::Candidate> others;
     others.reserve(rivals.size());
     for (const MachineEntry* other : rivals) {
-        others.push_back({other->name, other->self || pool.asked.has_asked(other->name)});
+        if (kind != Spread::nearest || is_slow || other->distance < machine.distance) {
+            others.push_back({other->name, other->self || pool.asked.has_asked(other->name)});
+        }
     }
     const base::Instant until =
         spread->wait_until(machine.name, load, others, {pool.unbound.size(), entry.since}, now);

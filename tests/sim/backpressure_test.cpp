@@ -219,12 +219,12 @@ TEST_SUITE("sim.backpressure") {
             mesh.pass(seconds(2));
             mesh.world.stall(1, true, true);
             mesh.pass(seconds(9));
+            CHECK(mesh.longest_gap_at(0) < milliseconds(4'100));
             mesh.world.mend(1);
             mesh.pass(seconds(60));
             CHECK(mesh.arrivals[3].size() == 200);
             CHECK(mesh.errors["overloaded"] > 0);  // of `audio`
             CHECK(mesh.handled[{2, "video"}] == 200);
-            CHECK(mesh.longest_gap_at(0) < milliseconds(4'100));
         }
     }
 

@@ -115,9 +115,12 @@ constexpr std::uint32_t slow = 250'000;  // bytes a second
 
 TEST_SUITE("sim.spread") {
     TEST_CASE("large jobs stay off a slow link while a near worker is free") {
-        TwoSites sites(slow, 8);
-        CHECK(sites.run(20, 2'000'000, 300ms, 5s) == 0);
-        CHECK(sites.shares == Shares{20, 0});
+        for (const char* policy : {"pool", "pool spread=nearest"}) {
+            TwoSites sites(slow, 8, policy);
+            CHECK(sites.run(20, 2'000'000, 300ms, 5s) == 0);
+            CHECK(sites.shares == Shares{20, 0});
+            CHECK(sites.world.host(2).bulk_bytes_in < 50'000);  // the probes
+        }
     }
 
     TEST_CASE("large jobs spread over a fast link, and small ones over a slow link") {
