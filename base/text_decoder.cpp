@@ -1,5 +1,6 @@
 #include "base/text_decoder.h"
 
+#include <optional>
 #include <utility>
 
 namespace jetway::base {
@@ -29,6 +30,21 @@ bool has_utf16_mark(std::string_view bytes) {
     return bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF");
 }
 
+// Text without a mark may be UTF-16 if it begins with a Latin letter in that form.
+bool begins_like_utf16(std::string_view bytes) {
+    return bytes.size() >= 2 && (bytes[0] == '\0') != (bytes[1] == '\0');
+}
+
+// Its first line end decides. Returns nothing before that.
+std::optional<bool> has_utf16_line(std::string_view bytes) {
+    const std::size_t at = bytes.find('\n');
+    const bool is_big_endian = bytes[0] == '\0';
+    if (at == std::string_view::npos || (!is_big_endian && at % 2 == 0 && at + 1 == bytes.size())) {
+        return std::nullopt;
+    }
+    return (at % 2 == 1) == is_big_endian && bytes[at ^ 1U] == '\0';
+}
+
 }  // namespace
 
 bool append_surrogate_pair(std::string& text, char32_t high, char32_t low) {
@@ -40,14 +56,18 @@ bool append_surrogate_pair(std::string& text, char32_t high, char32_t low) {
 }
 
 bool is_utf16(std::string_view whole) {
-    return has_utf16_mark(whole) && whole.find('\0') < undecided_bytes_max;
+    return has_utf16_mark(whole)
+               ? whole.find('\0') < undecided_bytes_max
+               : begins_like_utf16(whole) && has_utf16_line(whole).value_or(false);
 }
 
 Result<std::string> TextDecoder::feed(std::string_view bytes) {
     using std::string_view_literals::operator""sv;
     held_ += bytes;
     if (form_ == Form::unknown) {
-        bool may_be_wide = has_utf16_mark(held_) && !base::is_utf16(held_);
+        bool may_be_wide = has_utf16_mark(held_)
+                               ? !base::is_utf16(held_)
+                               : begins_like_utf16(held_) && !has_utf16_line(held_).has_value();
         for (const std::string_view mark : {"\xFF\xFE\0\0"sv, "\0\0\xFE\xFF"sv, "\xFE\xFF"sv}) {
             if (mark.size() == 4 && held_.starts_with(mark)) {
                 return Error{"usage", "the text is UTF-32: save it as UTF-8"};
@@ -57,9 +77,10 @@ Result<std::string> TextDecoder::feed(std::string_view bytes) {
         if (may_be_wide && !bytes.empty() && held_.size() < undecided_bytes_max) {
             return std::string();
         }
-        form_ = !base::is_utf16(held_)      ? Form::bytes
-                : held_.starts_with('\xFF') ? Form::little_endian
-                                            : Form::big_endian;
+        const bool is_big_endian = held_.starts_with('\0') || held_.starts_with("\xFE\xFF");
+        form_ = !base::is_utf16(held_) ? Form::bytes
+                : is_big_endian        ? Form::big_endian
+                                       : Form::little_endian;
     }
     return is_utf16() ? take_utf16(bytes.empty()) : std::exchange(held_, {});
 }

@@ -1,7 +1,8 @@
 // TextDecoder: turns text that a user has saved into UTF-8, in pieces of any size.
 //
 // Text is UTF-16 if it begins with that byte order mark, and has a NUL byte soon after, as each line
-// end has. All other bytes pass unchanged. A mark stays in the text, as U+FEFF: see without_mark().
+// end has. Without a mark, its first character and its first line end must both have that form.
+// All other bytes pass unchanged. A mark stays in the text, as U+FEFF: see without_mark().
 #pragma once
 
 #include <cstdint>

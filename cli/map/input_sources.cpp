@@ -217,10 +217,10 @@ void InputLines::read_more() {
         }
         const auto text = decoder_.feed({block.data(), static_cast<std::size_t>(count)});
         if (!text || (options_.is_strict && decoder_.is_utf16())) {
-            failure_ = {"usage", text
-                                     ? std::string("the list is UTF-16, which --strict refuses: ") +
-                                           base::utf16_remedy
-                                     : "can't read standard input: " + text.error().detail};
+            failure_ = {"usage",
+                        text ? std::string("the lines are UTF-16, which --strict refuses: ") +
+                                   base::utf16_remedy
+                             : "can't read standard input: " + text.error().detail};
             return;
         }
         has_read_all_ = count == 0;

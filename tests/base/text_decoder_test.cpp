@@ -22,8 +22,14 @@ TEST_SUITE("base.text_decoder") {
         }
     }
 
+    TEST_CASE("UTF-16 without a mark is known by its first line") {
+        CHECK(*decode_text("a\0\r\0\n\0b\0"sv) == "a\r\nb");
+        CHECK(*decode_text("\0a\0\n\0b"sv) == "a\nb");
+    }
+
     TEST_CASE("other bytes pass unchanged") {
-        for (const std::string_view bytes : {""sv, "\xFF"sv, "\xFF\xFExy"sv, "a\0b\xE9"sv}) {
+        for (const std::string_view bytes :
+             {""sv, "\xFF"sv, "\xFF\xFExy"sv, "a\0b\xE9"sv, "a\0b\0"sv, "a\0b\nc\0"sv}) {
             CHECK(*decode_text(bytes) == bytes);
         }
     }
