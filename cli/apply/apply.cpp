@@ -167,16 +167,21 @@ void print_preview(const Preview& preview, const MeshFacts& mesh, std::uint64_t 
     }
 }
 
-// Something in a mesh configuration that older routers can't obey. An option that they only ignore
-// isn't listed: the delivery names those routers.
+// Something in a mesh configuration that older routers can't obey.
 struct NewFeature {
     bool (*is_in)(const std::string& text);
     const char* consequence;
     const char* remedy;
     int minor_version = 3;
+    bool is_only_ignored = false;  // so older routers get a warning, and don't stop the file
 };
 
-constexpr std::array<NewFeature, 3> new_features{{
+bool has_policy(const std::string& text, bool (*is_wanted)(const services::Policy&)) {
+    return std::ranges::any_of(config::parse_mesh_file(text).file.policies,
+                               [is_wanted](const auto& one) { return is_wanted(one.second); });
+}
+
+constexpr std::array<NewFeature, 5> new_features{{
     {[](const std::string& text) { return text.size() > MeshDocument::legacy_text_bytes_max; },
      "a file of more than 32 KiB needs Jetway 0.3.0, and older routers keep their present rules. ",
      "shorten the file"},
@@ -190,14 +195,26 @@ constexpr std::array<NewFeature, 3> new_features{{
      },
      "`state_readers` needs Jetway 0.4.0, and an older router then refuses all calls. ",
      "remove the setting", 4},
+    {[](const std::string& text) {
+         return has_policy(text, [](const services::Policy& one) {
+             return !one.prefers_own_machine || one.has_direct_queries;
+         });
+     },
+     "`spread` and `queries` need Jetway 0.5.0, and an older router ignores them. ", "", 5, true},
+    {[](const std::string& text) {
+         return has_policy(text,
+                           [](const services::Policy& one) { return one.prefers_nearest_machine; });
+     },
+     "`spread: nearest` needs Jetway 0.6.0, and an older router ignores it. ", "", 6, true},
 }};
 
 // Returns false if the file must not be applied. Members that can't be asked only stop the first
 // file with the feature, because a large mesh always has some.
 bool check_older_members(const NewFeature& feature, const OlderMembers& obstacles,
                          const MeshDocument& present, bool force) {
-    const bool is_allowed = force || (obstacles.too_old.empty() &&
-                                      (obstacles.unknown.empty() || feature.is_in(present.text)));
+    const bool is_allowed =
+        force || feature.is_only_ignored ||
+        (obstacles.too_old.empty() && (obstacles.unknown.empty() || feature.is_in(present.text)));
     const std::string start = std::string(is_allowed ? "warning: " : "") + feature.consequence;
     if (!obstacles.too_old.empty()) {
         complain(start + "These are too old: " + name_list(obstacles.too_old));
