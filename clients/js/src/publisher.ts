@@ -1,6 +1,6 @@
 // What a client has published: the batches that wait for the router, and each topic's last value. It does no I/O.
 
-import { JetwayError } from "./error.js";
+import { JetwayError, notRun } from "./error.js";
 import { frame, join, setLength, TOPIC } from "./frames.js";
 import { copy, encode, Reader } from "./msgpack.js";
 import { Queue } from "./queue.js";
@@ -31,8 +31,8 @@ const HINTS = { topic: "Only a filter can have *", filter: "A part can also be *
 export function packTopic(kind: "topic" | "filter", text: string): Uint8Array {
   const packed = typeof text === "string" && text.length <= TOPIC_BYTES_MAX && SYNTAX[kind].test(text) && encode(text);
   if (!packed || packed.length > TOPIC_BYTES_MAX + 3) {
-    throw new JetwayError("bad-topic", `${JSON.stringify(String(text).slice(0, 80))} is not a valid ${kind}. Write a service's name ` +
-      `and any number of /part, such as temp/kitchen, in at most ${TOPIC_BYTES_MAX} bytes. ${HINTS[kind]}`);
+    throw notRun(new JetwayError("bad-topic", `${JSON.stringify(String(text).slice(0, 80))} is not a valid ${kind}. Write a service's name ` +
+      `and any number of /part, such as temp/kitchen, in at most ${TOPIC_BYTES_MAX} bytes. ${HINTS[kind]}`));
   }
   return packed;
 }
@@ -220,7 +220,7 @@ export class Publisher {
   }
 
   #tooLarge(topic: string, size: number): JetwayError {
-    return new JetwayError("too-large", `the message for ${topic} has ${size} bytes, and the router takes at most ${this.dataMax}`);
+    return notRun(new JetwayError("too-large", `the message for ${topic} has ${size} bytes, and the router takes at most ${this.dataMax}`));
   }
 }
 
