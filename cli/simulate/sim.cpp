@@ -64,6 +64,7 @@ int run_one(const SimOptions& options) {
           console::format_count(outcome.sent) + " envelopes sent, " +
           console::format_count(outcome.streams) + " byte streams, trace " +
           std::to_string(outcome.fingerprint) + "\n");
+    print("  output_hash " + std::to_string(outcome.output_hash) + "\n");
     if (!outcome.violation.empty()) {
         print("  VIOLATION " + outcome.violation + "\n");
         return exit_negative;
