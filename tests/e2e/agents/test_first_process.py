@@ -17,6 +17,7 @@ class FirstProcess(TestCase):
             outer = self.world.process(number.name, "unshare", "--pid", "--kill-child", "env", "--default-signal",
                                        BINARY, "request", "silent", "x", "--timeout", "1h", "--socket", router.socket)
             outer.wanted = True
+            outer.expected = (128 + number,)
             silent.receive(timeout=30)
             children = pathlib.Path(f"/proc/{outer.pid}/task/{outer.pid}/children")
             os.kill(int(until(children.read_text)), number)
