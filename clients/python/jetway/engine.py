@@ -26,7 +26,7 @@ from .defaults import own_values
 from .find_router import Address, local_router, tls_of_environment
 from .lease import Lease
 from .messages import cancellation_of, error_fields, explain, trace_of
-from .protocol import Call, Cancelled, Connected, Core, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem
+from .protocol import Call, Cancelled, Connected, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem, Protocol
 from .records import OF_TOPICS, Service, is_one_way
 from .subscriber import Subscriber
 from .tasks import start_task, with_timeout
@@ -57,7 +57,7 @@ class Engine:
     def __init__(self, router: Optional[Address], token: str, tls: Optional[ssl.SSLContext], tls_name: Optional[str],
                  on_connect: Optional[Callable[[str], Any]], on_error: Optional[Callable[[JetwayError], Any]],
                  answer_stream: Callable[..., Awaitable[None]]) -> None:
-        self.core = Core(token, network=router is not None and not router.path)
+        self.core = Protocol(token, network=router is not None and not router.path)
         self.loop = asyncio.get_running_loop()
         self.ended: asyncio.Future[None] = self.loop.create_future()
         self._router, self._tls, self._tls_name, self._token = router, tls, tls_name, token

@@ -23,7 +23,7 @@ import msgpack
 from . import forks, trace
 from .messages import (AFTER_LENGTH, CALL_KEY, DATA_KEY, ENVELOPE, HEADER, Envelope, Reply, UnreadableData,
                        read_envelope, trace_of)
-from .protocol import Core
+from .protocol import Protocol
 from .records import ANSWER, REQUEST, SEND, Call, Service, answer_fields, origin_of, wants_answer
 from .session import Written
 
@@ -49,7 +49,7 @@ class Exchange:
 
 
 class Lease:
-    def __init__(self, core: Core, descriptor: int) -> None:
+    def __init__(self, core: Protocol, descriptor: int) -> None:
         self.uses = 0
         self._core = core
         self._descriptor = descriptor

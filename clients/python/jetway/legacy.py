@@ -60,21 +60,17 @@ class _Connection(Core):
 
     @property
     def held(self) -> set[str]:
-        return set(self._held)
-
-    @property
-    def max_frame(self) -> int:
-        return self._max_frame
+        return set(self._calls.held)
 
     def write(self, kind: int, value: Any, deadline: float) -> None:
-        body = self._pack(value)
-        if AFTER_LENGTH + len(body) > self._max_frame:
-            raise JetwayError("too-large", f"{AFTER_LENGTH + len(body)} bytes; the router takes {self._max_frame}")
-        self._control.append(frame(kind, body))
+        body = self.pack(value)
+        if AFTER_LENGTH + len(body) > self.max_frame:
+            raise JetwayError("too-large", f"{AFTER_LENGTH + len(body)} bytes; the router takes {self.max_frame}")
+        self.control.append(frame(kind, body))
         self._flush(deadline)
 
     def ping(self, deadline: float) -> None:
-        value = self._ping()
+        value = self.queue_ping()
         self.wait(lambda: self._last_pong == value, deadline, "no PONG")
 
     def wait(self, ready: Callable[[], T | None], deadline: float, missing: str) -> T:

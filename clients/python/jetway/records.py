@@ -70,7 +70,7 @@ class Service:
 
 
 class Job:
-    """An event: call the service's handler with this envelope, and tell Core.finish() what came of it."""
+    """An event: call the service's handler with this envelope, and tell Protocol.finish() what came of it."""
 
     __slots__ = ("service", "envelope", "size", "arrived", "since", "noted")
 

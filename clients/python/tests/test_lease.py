@@ -131,7 +131,7 @@ class Leases(unittest.TestCase):
             sys.settrace(None)
         self.assertEqual(set(answers), {"inner"})
 
-    @mock.patch("jetway.protocol.LONG_WAIT", 3600)  # so that no timer helps
+    @mock.patch("jetway.services.LONG_WAIT", 3600)  # so that no timer helps
     def test_a_handler_can_close_its_client_which_ends_after_the_answer(self):
         def handler(_):
             self.service.close(3600)

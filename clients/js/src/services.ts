@@ -1,0 +1,274 @@
+// What the program serves: its names, the envelopes that wait for their handlers, and the jobs that run.
+
+import { type Calls, MiB, packTrace } from "./calls.js";
+import { type Connection, ended, nameIn } from "./connection.js";
+import { type Arrived, isOneWay, wantsAnswer } from "./envelope.js";
+import type { JetwayError } from "./error.js";
+import { ATTACH, DETACH, frame } from "./frames.js";
+import { type Attachment, Inbox, type Job, type Service } from "./inbox.js";
+import { MAP_HEADER } from "./items.js";
+import { reply } from "./message.js";
+import type { Fields } from "./outbox.js";
+import { Progress, recordOf } from "./progress.js";
+
+const MOST_ANSWERS = 8 * MiB; // that wait for a connection or a RESUME: then their handlers wait
+export const INBOX_FULL = 8 * MiB; // then the client stops reading from an older router, if it can,
+const INBOX_REFUSES = 32 * MiB; // and otherwise refuses envelopes from here on
+const LONG_WAIT = 5000; // of an envelope for its handler
+const LONG_WORK = 60_000; // of a handler
+export const TO_LEAVE = 1000;
+
+export type Answer = Pick<Fields, "data" | "error" | "headers">;
+
+/** Attaches names, begins as many handlers as each allows, and gives their answers to Calls. */
+export class Services {
+  readonly inbox = new Inbox();
+  readonly progress: Progress;
+  isDeep = false; // programs that make calls have always had room for a longer backlog
+  readonly #connection: Connection;
+  readonly #calls: Calls;
+
+  constructor(connection: Connection, calls: Calls) {
+    this.#connection = connection;
+    this.#calls = calls;
+    this.progress = new Progress(this.inbox, calls.messages, () => calls.outbox.unsent());
+  }
+
+  // Names
+
+  serve(service: Service, now: number): void {
+    const attachment = this.inbox.add(service, now + service.timeout);
+    this.#connection.due(attachment.deadline);
+    if (this.#connection.phase === "attaching" || this.#connection.phase === "up") {
+      this.attach(attachment);
+    }
+  }
+
+  withdraw(service: Service): void {
+    const attachment = this.inbox.attachments.get(service.name);
+    if (attachment?.service === service && !attachment.served) {
+      this.inbox.attachments.delete(service.name);
+      if (this.#connection.address !== "") {
+        this.#connection.urgent.push(frame(DETACH, { services: [service.name] }));
+      }
+    }
+  }
+
+  // Each name has an ATTACH of its own, so that a forbidden one doesn't take the others along.
+  attach(attachment: Attachment): void {
+    attachment.refusal = undefined;
+    const { concurrency, entry, name } = attachment.service;
+    const slots = { name, ...(typeof entry === "object" && entry), concurrency: Math.min(Math.ceil(concurrency), 65_535) };
+    this.#connection.urgent.push(frame(ATTACH, { services: [this.#connection.hasCalls && concurrency > 1 ? slots : entry] }));
+    this.#connection.ping(attachment);
+  }
+
+  attached(attachment: Attachment): void {
+    const { refusal, service, served } = attachment;
+    attachment.live = refusal === undefined;
+    if (served) {
+      if (refusal !== undefined) {
+        this.#connection.host.refused(refusal);
+      }
+    } else if (refusal !== undefined) {
+      this.inbox.attachments.delete(service.name);
+      service.failed(refusal);
+    } else {
+      attachment.served = true;
+      service.attached();
+    }
+  }
+
+  detachAll(): void {
+    const attachments = [...this.inbox.attachments.values()];
+    const attaching = new Set(this.#connection.pings.map(({ attachment }) => attachment));
+    const names = attachments.filter((one) => one.live || attaching.has(one)).map(({ service }) => service.name);
+    if (names.length > 0 && this.#connection.address !== "") {
+      this.#connection.urgent.push(frame(DETACH, { services: names }));
+      this.#connection.ping(); // what the router has sent to these names comes before the PONG
+    }
+    this.failUnattached(ended());
+  }
+
+  failUnattached(error: JetwayError): void {
+    for (const attachment of this.inbox.attachments.values()) {
+      if (!attachment.served) {
+        this.inbox.attachments.delete(attachment.service.name);
+        attachment.service.failed(error);
+      }
+    }
+  }
+
+  // Jobs
+
+  deliver(arrived: Arrived, size: number, now: number): void {
+    const { envelope } = arrived;
+    const attachment = this.inbox.find(envelope.destination);
+    if (envelope.error !== undefined && envelope.inReplyTo === undefined && envelope.source.startsWith("router@")) {
+      this.#connection.host.refused(envelope.error);  // it is about an answer, so no handler can do anything
+    } else if (attachment === undefined) {
+      this.discard(arrived, { code: "no-instance", message: `${envelope.destination} is not served here` }, now);
+    } else if (this.#connection.shutdown.hasGivenUp) {
+      this.#connection.shutdown.deadline = this.#connection.pings.length > 0 ? now + TO_LEAVE : this.#connection.shutdown.deadline; // the router's queue still arrives
+      this.discard(arrived, { code: "no-instance", message: `${attachment.service.name} has ended` }, now, attachment);
+    } else if (this.inbox.bytes > INBOX_REFUSES && !this.#connection.hasBacklog) {
+      const message = `${INBOX_REFUSES / MiB} MiB wait for ${attachment.service.name} already`;
+      this.discard(arrived, { code: "overloaded", message }, now, attachment);
+    } else {
+      this.inbox.push(attachment, { arrived, size, since: now });
+      this.#start(attachment, now);
+    }
+  }
+
+  // Envelopes may have waited for room in the outbox.
+  startAll(now: number): void {
+    for (const attachment of this.inbox.bytes > 0 ? this.inbox.attachments.values() : []) {
+      this.#start(attachment, now);
+    }
+  }
+
+  // Begins as many handlers as the service allows.
+  #start(attachment: Attachment, now: number): void {
+    const { service } = attachment;
+    const expectsRoom = this.#connection.phase === "up" || this.#connection.session.isRestarting;
+    while (attachment.running < service.concurrency && (!expectsRoom || this.#calls.outbox.bytes - this.#calls.outbox.heldBytes <= MOST_ANSWERS)) {
+      const next = this.inbox.shift(attachment,
+        this.#calls.outbox.bytes > MOST_ANSWERS ? ({ arrived }) => this.#lacksRoomFor(arrived, now) : undefined);
+      if (next === undefined) {
+        return;
+      }
+      const deadline = next.arrived.timeout === undefined ? undefined : next.since + next.arrived.timeout;
+      if (deadline !== undefined && deadline <= now) {
+        this.discard(next.arrived, { code: "timeout", message: "it expired before it started" }, now, attachment, next.since);
+        continue;
+      }
+      if (now - next.since >= LONG_WAIT) {
+        this.#connection.host.warn("late", `an envelope to ${service.name} waited ${Math.round((now - next.since) / 1000)} s for its handler`);
+      }
+      const job: Job = { at: attachment, arrived: next.arrived, arrivedAt: next.since, since: now, slow: false, deadline, cancelled: false };
+      ++attachment.running;
+      this.inbox.jobs.add(job);
+      this.#connection.due(now + LONG_WORK);
+      service.handle(job);
+    }
+  }
+
+  // True if its answer would join those that wait.
+  #lacksRoomFor(arrived: Arrived, now: number): boolean {
+    const asker = arrived.envelope.replyTo ?? arrived.envelope.source;
+    return wantsAnswer(arrived) && (this.#connection.phase !== "up" || (this.#calls.outbox.hasWaitingFor(asker) && !this.#calls.outbox.isStalledCaller(asker, now)));
+  }
+
+  /** Returns false if the job was answered already, as the client ends. */
+  finish(job: Job, answer: Answer, now: number): boolean {
+    if (!this.inbox.jobs.delete(job)) {
+      return false;
+    }
+    --job.at.running;
+    const unreceived = answer.error !== undefined && isOneWay(job.arrived) ? answer.error : undefined;
+    if (unreceived?.code === "bad-data") {
+      this.discard(job.arrived, { code: unreceived.code, message: unreceived.message }, now, job.at, job.arrivedAt);
+    } else {
+      this.#answer(job.arrived, answer, now, job.at, job.arrivedAt);
+      if (unreceived !== undefined) {
+        this.#connection.discards.add({ service: job.at.service.name, code: "failed" });
+      }
+    }
+    this.#start(job.at, now);
+    return true;
+  }
+
+  tick(now: number): void {
+    for (const attachment of this.inbox.attachments.values()) {
+      if (!attachment.served && now >= attachment.deadline) {
+        this.withdraw(attachment.service);
+        attachment.service.failed(this.#connection.noRouter(attachment.service.timeout));
+      } else if (!attachment.served) {
+        this.#connection.due(attachment.deadline);
+      }
+    }
+    for (const job of this.inbox.jobs) {
+      if (!job.slow && now >= job.since + LONG_WORK) {
+        job.slow = true;
+        this.#connection.host.warn("slow", `a handler of ${job.at.service.name} has been running for ${LONG_WORK / 1000} s`);
+      } else if (!job.slow) {
+        this.#connection.due(job.since + LONG_WORK);
+      }
+    }
+    this.startAll(now);
+  }
+
+  cancelled(source: unknown, id: unknown, now: number): void {
+    const isIt = ({ arrived: { envelope } }: { arrived: Arrived }) => envelope.source === source && String(envelope.id) === String(id);
+    [...this.inbox.jobs].filter(isIt).forEach(cancelJob);
+    for (const attachment of this.inbox.attachments.values()) {
+      for (const waiting of [...attachment.waiting].filter(isIt)) {
+        this.inbox.remove(attachment, waiting);
+        this.discard(waiting.arrived, { code: "cancelled", message: "it has not started" }, now, attachment, waiting.since);
+      }
+    }
+  }
+
+  // The time to end is up: refuses what no handler has begun, and answers for those that still run.
+  giveUpJobs(now: number): void {
+    for (const line of this.#connection.shutdown.giveUp(this.progress.unanswered(), now, now + TO_LEAVE)) {
+      this.#connection.host.warnAlways(line);
+    }
+    for (const attachment of this.inbox.attachments.values()) {
+      for (let next = this.inbox.shift(attachment); next !== undefined; next = this.inbox.shift(attachment)) {
+        this.discard(next.arrived, { code: "no-instance", message: `${attachment.service.name} has ended` }, now, attachment, next.since);
+      }
+    }
+    for (const job of this.inbox.jobs) {
+      const message = `${job.at.service.name} ended before this was done`;
+      this.discard(job.arrived, { code: "failed", message, begun: true, causeCode: "given-up" }, now, job.at, job.arrivedAt);
+      cancelJob(job);
+    }
+    this.inbox.jobs.clear();
+  }
+
+  // Every envelope that no handler will finish ends here. Only one that has been in the inbox has `arrivedAt`.
+  discard(arrived: Arrived, error: NonNullable<Answer["error"]>, now: number, at?: Attachment, arrivedAt?: number): void {
+    const { envelope } = arrived;
+    const service = at?.service.name ?? nameIn(envelope.destination);
+    if (arrived.ticket === undefined) { // a stream tells its caller, and is counted
+      this.#connection.discards.add({ service, source: envelope.source, code: error.begun ? "link-lost" : error.code, message: error.message,
+        notify: isOneWay(arrived) && envelope.error === undefined });
+    }
+    if (arrivedAt === undefined && isOneWay(arrived)) {
+      this.#connection.host.warn("discarded", `discarded a message from ${envelope.source} to ${service}: ${error.code}: ${error.message}`);
+    }
+    this.#answer(arrived, { error: { ...error, ...marksOf(arrived, error.code) } }, now, at, arrivedAt);
+  }
+
+  // Answers an envelope if it wants an answer. One that has been in the inbox is a job of `from`.
+  #answer(arrived: Arrived, answer: Answer, now: number, from?: Attachment, arrivedAt = now): void {
+    if (!wantsAnswer(arrived)) {
+      return;
+    }
+    const { envelope: { replyTo, source }, id, trace } = arrived;
+    const fields = { inReplyTo: id ?? 0, headers: answer.headers ?? packTrace(trace), data: answer.data, error: answer.error };
+    const message = reply(replyTo ?? source, fields, now, from, from && recordOf(from.service.name, arrived, arrivedAt), trace);
+    // #start() bounds the answers of handlers, except those to a stalled caller.
+    const most = this.#calls.outbox.isStalledCaller(message.destination, now) ? MOST_ANSWERS : answer.error ? INBOX_REFUSES : Infinity;
+    if (this.#calls.outbox.heldBytes > most && this.#calls.outbox.held(message.destination)) {
+      this.#calls.giveUp(message, `${most / MiB} MiB wait already`);
+    } else {
+      this.#calls.post(message);
+    }
+  }
+}
+
+function cancelJob(job: Job): void {
+  job.cancelled = true;
+  job.onCancel?.();
+}
+
+// Another copy of a refused envelope may have run, unless it is a map's call, which has no item yet. With the cause,
+// a pool still runs the job again.
+function marksOf({ envelope: { duplicate, headers } }: Arrived, code: string): object {
+  if (!duplicate || headers?.[MAP_HEADER] !== undefined) {
+    return {};
+  }
+  return code === "no-instance" ? { begun: true, causeCode: "given-up" } : code === "overloaded" ? { begun: true } : {};
+}

@@ -1,0 +1,351 @@
+"""What the program sends, and the answers that it waits for."""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Callable
+from typing import Any
+
+from . import trace
+from .batches import SendBatch
+from .connection import FOREVER, Connection, Problem
+from .holds import Hold
+from .messages import AFTER_LENGTH, DATA_KEY, ENVELOPE, HEADER, NIL, Envelope, JetwayError, as_sent, not_run
+from .records import ANSWER, GATHER, REQUEST, SEND, SERVE, Call, Origin, Service
+
+ANSWER_WAITS = 30.0         # seconds that an answer waits for the progress of a held asker, or for the router
+MOST_ANSWERS = 8 << 20      # bytes of answers that wait: then their handlers do
+ANSWER_OVERHEAD = 256       # each one counts so many more, so that tiny ones have a bound, too
+MOST_ERRORS = 32 << 20      # bytes of answers that wait: then errors are dropped
+BATCH = 256 << 10           # take() returns about so many bytes
+BEGUN: dict[str, Any] = {"begun": True}  # further fields of an error
+
+
+class Calls:
+    """Keeps each request, message and answer until it is written, and each request until its answer or deadline."""
+
+    def __init__(self, connection: Connection) -> None:
+        self._connection = connection
+        self.ready: OrderedDict[int, Call] = OrderedDict()  # to be written next
+        self.held: dict[str, Hold] = {}  # by destination: the router has put it on HOLD
+        self._progress_at = -FOREVER    # of any destination that is or was held
+        self.writing: list[Call] = []   # taken last, and not yet with the operating system
+        self.asked: dict[int, Call] = {}  # written requests that wait for their answer
+        self.count = 0                  # open calls of the program
+        self.answer_bytes = 0           # of answers that wait to be written
+        self.on_serve_ended: Callable[[Call], None] = lambda _: None  # before the router had the name
+
+    def begin(self, call: Call) -> Call:
+        if self.may_begin(call):
+            queue = self._queue_for(call) if self.held else self.ready
+            queue[call.number] = call
+            call.queue = queue
+            if queue is not self.ready:
+                self._release(call.destination)
+        return call
+
+    def may_begin(self, call: Call) -> bool:
+        self.count += 1
+        if self._connection.closed or self._connection.goodbye:
+            self.fail(call, "closed", "the client was closed")
+        elif self._connection.refusal is not None and not self._connection.address:
+            self.fail(call, self._connection.refusal.code, self._connection.refusal.message)
+        else:
+            if call.deadline != FOREVER:
+                self._connection.at(call.deadline, self.expired, call)
+            return True
+        return False
+
+    def write_ready(self, parts: list[bytes], now: float) -> None:
+        size = 0
+        while self.ready and size < BATCH:
+            call = self.ready.popitem(last=False)[1]
+            call.queue = None
+            size += self._write(call, parts, now)
+
+    def end_sends(self) -> None:
+        """The operating system has all that was being written."""
+        writing, self.writing = self.writing, []
+        for call in writing:
+            if call.open and (call.kind is SEND or call.kind is ANSWER):
+                self.end(call)
+
+    def take_answer(self, envelope: Envelope) -> bool:
+        """Returns False if no request waits for it."""
+        number = envelope.in_reply_to
+        call = self.asked.get(number) if type(number) is int else None
+        if call is None:
+            return False
+        if call.kind is GATHER and not (envelope.error and envelope.source.startswith("router@")):
+            call.result.append(envelope)
+        else:
+            del self.asked[call.number]
+            if envelope.error and call.result:  # other machines have answered
+                as_sent(envelope.error)
+            call.result, call.error = envelope, envelope.error
+            self.end(call)
+        return True
+
+    def adopt(self, call: Call) -> None:
+        self.count += 1
+        self._connection.at(call.deadline, self.expired, call)
+        if call.kind is REQUEST:
+            self.asked[call.number] = call
+        self.writing.append(call)
+
+    def _write(self, call: Call, parts: list[bytes], now: float) -> int:
+        fields = call.fields
+        if not fields:  # see wait_for_router()
+            self.end(call)
+            return 0
+        if call.batch is not None:
+            return self._write_batch(call, call.batch, parts, now)
+        if call.kind is ANSWER:
+            self.answer_bytes -= len(call.data) + ANSWER_OVERHEAD
+            service = call.waiter
+            if service is not None and service.attached:
+                fields["source"] = self._connection.address_of(service)
+            else:  # the router puts in this connection's address
+                fields.pop("source", None)
+        elif call.kind is not SEND and call.deadline != FOREVER:
+            fields["timeoutMs"] = max(1, int((call.deadline - now) * 1000))
+        head = self._connection.pack(fields)
+        length = AFTER_LENGTH + len(head) + len(DATA_KEY) + len(call.data)
+        if length > self._connection.max_frame:
+            self._too_large(call, length, now)
+            return 0
+        parts += (HEADER.pack(length, ENVELOPE, 0, 0, 0), bytes((head[0] + 1,)), head[1:], DATA_KEY, call.data)
+        asks = call.kind is REQUEST or call.kind is GATHER
+        if asks:
+            self.asked[call.number] = call
+        if self._connection.session.is_active:
+            self._connection.session.keep((call.number if asks else call, b"" if asks else call.data, length))
+        self.writing.append(call)
+        return length
+
+    def _write_batch(self, call: Call, batch: SendBatch, parts: list[bytes], now: float) -> int:
+        if (length := batch.overhead + max(map(len, batch.items))) > self._connection.max_frame:
+            self._too_large(call, length, now)
+            return 0
+        parts.append(call.data)
+        if self._connection.session.is_active:
+            self._connection.session.keep_all(call, batch.items, batch.overhead)
+        self.writing.append(call)
+        return len(call.data)
+
+    def _too_large(self, call: Call, length: int, now: float) -> None:
+        message = f"the envelope has {length} bytes, and the router takes {self._connection.max_frame}"
+        if call.kind is ANSWER and "inReplyTo" not in call.fields:
+            self.give_up(call, message)
+        elif call.kind is ANSWER:
+            self.end(call)
+            self._connection.note("warning", "answer", f"an answer to {call.destination} was dropped: {message}")
+            has_long_error = len(self._connection.pack(call.fields.get("error"))) > 2 * len(message)
+            if "error" not in call.fields or has_long_error:  # not `too-large`: that would say that nothing was done
+                call.fields.pop("headers", None)
+                call.fields.update({"headers": call.trace} if call.trace else {})
+                self.queue_answer({**call.fields, "error": {"code": "failed", "message": message, **BEGUN}}, NIL,
+                                  call.waiter, now, call.trace, call.origin)
+            elif call.trace:  # the context itself may be too large
+                del call.fields["headers"]
+                self.queue_answer(call.fields, NIL, call.waiter, now, None, call.origin)
+        else:
+            self.fail(call, "too-large", message)
+
+    def expired(self, call: Call, now: float) -> None:
+        if not call.open:
+            return
+        waiting = call.queue is not None
+        if call.kind is ANSWER:
+            held = self.held.get(call.destination)
+            renewed = (self._progress_at if held is None else held.progress_at) + ANSWER_WAITS
+            if waiting and renewed > now:
+                self._connection.at(renewed, self.expired, call)
+            elif waiting:
+                self.give_up(call, "it takes nothing" if self._connection.address else "no router was back in time")
+        elif not self._connection.address and (waiting or call.kind is SERVE):
+            self.fail(call, "no-router", self._connection.why)
+        elif waiting and ("*" in self.held or self._connection.restart.is_under_way):
+            self.fail(call, "no-router", "the router stops, and wasn't back in time")
+        elif waiting:
+            self.fail(call, "overloaded", f"{call.destination} takes nothing at the moment")
+        elif call.kind is GATHER:
+            self.unqueue(call)
+            self.end(call)
+        else:
+            self.fail(call, "timeout", f"no answer from {call.destination} in time")
+
+    def fail(self, call: Call, code: str, message: str) -> None:
+        if call.open:
+            call.error = JetwayError(code, message)
+            if code not in ("link-lost", "timeout"):
+                is_written = call.queue is None and (call.number in self.asked or call in self.writing)
+                (as_sent if is_written else not_run)(call.error)
+            self.unqueue(call)
+            self.end(call)
+
+    def fail_written(self, why: str) -> None:
+        for call in [*self.asked.values(), *self.writing]:
+            if call.kind is not ANSWER:
+                self.fail(call, "link-lost", f"{why}. {call.destination} may have got this, or not")
+        self.asked.clear()
+        self.writing = []
+
+    def give_up(self, call: Call, why: str) -> None:
+        """Drops an answer, or a one-way envelope that was to be sent again."""
+        self.unqueue(call)
+        self.end(call)
+        is_answer = "inReplyTo" in call.fields
+        if is_answer:
+            service = call.waiter.name if call.waiter else self._connection.address.partition("@")[0]
+            source = call.origin[3] if call.origin else ""
+            self._connection.discards.add(service, source, "link-lost",
+                                          f"an answer of `{service}` to {call.destination} was dropped: {why}",
+                                          source != call.destination, call.destination)  # a caller has its timeout
+        if is_answer and (self._connection.address or not self._connection.session.is_active):
+            self._connection.note("warning", "answer", f"an answer to {call.destination} was dropped: {why}")
+        else:
+            error = JetwayError("link-lost", f"{'an answer' if is_answer else 'a one-way envelope'} was lost: {why}")
+            error.destination = call.destination
+            self._connection.events.append(Problem(error))
+
+    def make_ready(self, calls: list[Call]) -> None:
+        self.ready = OrderedDict((call.number, call) for call in calls)
+        for call in calls:
+            call.queue = self.ready
+
+    def unwritten(self) -> list[Call]:
+        queues = (self._connection.restart.returned, self._connection.restart.untaken, self.ready, *self.held.values())
+        return [call for queue in queues for call in queue.values()]
+
+    def unqueue(self, call: Call) -> None:
+        """Takes a call out of wherever it waits."""
+        if call.queue is not None:
+            del call.queue[call.number]
+            call.queue = None
+            if call.kind is ANSWER:
+                self.answer_bytes -= len(call.data) + ANSWER_OVERHEAD
+        elif call.kind is SERVE:
+            self.on_serve_ended(call)
+        else:
+            self.asked.pop(call.number, None)
+
+    def end(self, call: Call) -> None:
+        call.open = False
+        call.data, call.batch = b"", None
+        if call.kind is not ANSWER:
+            self.count -= 1
+            self._connection.events.append(call)
+
+    def take_waiting(self, unsent: bool) -> list[Call]:
+        """The stream has ended, and its HOLDs with it. Give the result to make_ready()."""
+        waiting = [*self.ready.values(), *(call for queue in self.held.values() for call in queue.values())]
+        if unsent:
+            self._connection.session.forget_last(sum(call.count for call in self.writing))
+            for call in self.writing:
+                if call.open:
+                    self.asked.pop(call.number, None)
+                    waiting.append(call)
+                    self.answer_bytes += len(call.data) + ANSWER_OVERHEAD if call.kind is ANSWER else 0
+            self.writing = []
+        self.held.clear()
+        return waiting
+
+    def give_up_held_answers(self) -> None:
+        for call in [call for held in self.held.values() for call in held.values() if call.kind is ANSWER]:
+            self.give_up(call, "the client was closed")
+
+    def close(self) -> None:
+        for call in [*self.asked.values(), *self.writing, *self.unwritten()]:
+            if call.kind is not ANSWER:
+                self.fail(call, "closed", "the client was closed")
+            elif call.queue is not None:
+                self.give_up(call, "the client was closed")
+
+    # HOLD and RESUME.
+
+    def _queue_for(self, call: Call) -> OrderedDict[int, Call]:
+        """A router that stops holds `*`. It still takes answers."""
+        usual = self.ready if call.kind is ANSWER else self.held.get("*", self.ready)
+        return self.held.get(call.destination, usual)
+
+    def hold(self, hold: Any, now: float) -> None:
+        destination = hold["destination"]
+        held = self.held.get(destination)
+        if held is None:
+            held = self.held[destination] = Hold()
+            for queue in (self.ready, self.held.get("*", self.ready)):
+                for call in [call for call in queue.values() if self._queue_for(call) is held]:
+                    held[call.number] = queue.pop(call.number)
+                    call.queue = held
+        held.allowance += hold.get("allow", 0)
+        held.progress_at = self._progress_at = now
+        self._release(destination)
+
+    def _release(self, destination: str) -> None:
+        """Lets as many held calls go as the router has allowed."""
+        def size_of(call: Call) -> int:
+            source = len(self._connection.address)  # the router adds it to each envelope
+            if call.batch is not None:
+                return len(call.data) + call.count * (source + 8)
+            return len(call.data) + len(self._connection.pack(call.fields)) + source + 16
+
+        if destination in self.held and "*" not in self.held:
+            for call in self.held[destination].take_allowed(size_of):
+                self.ready[call.number], call.queue = call, self.ready
+
+    def resume(self, destination: str, now: float) -> None:
+        self._progress_at = now
+        for number, call in self.held.pop(destination, Hold()).items():
+            call.queue = self._queue_for(call)
+            call.queue[number] = call
+
+    # Answers.
+
+    def queue_answer(self, fields: dict[str, Any], data: bytes, service: Service | None, now: float,
+                     context: trace.Trace, origin: Origin | None) -> None:
+        number = next(self._connection.numbers)
+        call = Call(ANSWER, number, fields["destination"], fields, data, now + ANSWER_WAITS, service)
+        call.trace, call.origin = context, origin
+        queue = self._queue_for(call) if self.held else self.ready
+        if queue is self.ready:
+            self._enqueue_answer(call, queue)
+        elif self.answer_bytes > MOST_ANSWERS and self.held[call.destination].is_stalled_caller(call.destination, now):
+            self.give_up(call, "too many wait for somebody who takes nothing")
+        elif self.answer_bytes > MOST_ERRORS and "error" in fields:  # Services bounds only those of handlers
+            self.give_up(call, "too many errors wait")
+        else:
+            self._enqueue_answer(call, queue)
+            self._release(call.destination)
+
+    def _enqueue_answer(self, call: Call, queue: OrderedDict[int, Call]) -> None:
+        self.answer_bytes += len(call.data) + ANSWER_OVERHEAD
+        self._connection.at(call.deadline, self.expired, call)
+        queue[call.number] = call
+        call.queue = queue
+
+    # A restart of the router.
+
+    def queue_untaken(self, taken: int, now: float) -> None:
+        envelopes, forgotten = self._connection.session.beyond(taken)
+        for call, data, _ in envelopes:
+            if isinstance(call, int):
+                self.ask_again(call, self._connection.restart.untaken)
+            elif call.error is None:  # otherwise its caller has heard that it failed
+                service = call.waiter if call.kind is ANSWER else None
+                self.send_again(call.fields, data, service, call.origin, self._connection.restart.untaken, now)
+        if forgotten:
+            self._connection.events.append(Problem(JetwayError(
+                "link-lost", f"the router has not taken {forgotten} envelopes that the client no longer keeps")))
+
+    def ask_again(self, number: int, queue: OrderedDict[int, Call]) -> None:
+        call = self.asked.pop(number, None)
+        if call is not None:
+            queue[number], call.queue = call, queue
+
+    def send_again(self, fields: dict[str, Any], data: bytes, service: Service | None, origin: Origin | None,
+                   queue: OrderedDict[int, Call], now: float) -> None:
+        number = next(self._connection.numbers)
+        call = Call(ANSWER, number, fields["destination"], fields, data, now + ANSWER_WAITS, service)
+        call.trace, call.origin = None, origin
+        self._enqueue_answer(call, queue)
