@@ -8,13 +8,14 @@
 
 #include "base/bytes.h"
 #include "envelope/envelope.h"
+#include "envelope/notice.h"
 
 namespace jetway::envelope {
 
 struct DirectNotice {
     // `arrived`, `stop` and `stopped` are DIRECT frames on the link. The others take the routed path, as the
     // data of error envelopes with this code.
-    static constexpr std::string_view error_code = "direct";
+    static constexpr std::string_view error_code = notice::direct;
     static constexpr std::size_t addresses_max = 5;
 
     enum class Kind : std::uint8_t {

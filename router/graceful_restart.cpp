@@ -56,8 +56,8 @@ bool GracefulRestart::hand_over_clients(base::Instant now) {
             of_.connections.list_for_write(client);
         }
     });
-    of_.calls.pools().begin_stop(now);
-    of_.calls.pools().turn(now);
+    of_.farm.pools().begin_stop(now);
+    of_.farm.pools().turn(now);
     const bool has_more = hand_back(now);
     keep_left_behind(now);
     return !has_more && of_.forwarder.discards().next_deadline() == base::never;
@@ -139,19 +139,19 @@ void GracefulRestart::keep_left_behind(base::Instant now) {
         const std::string service(envelope::split_address(view.destination).service);
         const bool is_watched =
             !view.reply_to.empty() && !view.is_answer() &&
-            of_.calls.pools().ask_to_watch(
+            of_.farm.pools().ask_to_watch(
                 {.source = std::string(view.source),
                  .answer_to = std::string(view.reply_to),
                  .id = {view.id.begin(), view.id.end()},
                  .service = service,
                  .is_protected = transit.is_protected || of_.options.access.protects(service),
-                 .job_id = transit.job},
+                 .job_id = transit.job.id},
                 now);
         left_behind_.push_back({.body = std::string(base::as_text(transit.body)),
                                 .flags = transit.flags,
                                 .is_protected = transit.is_protected,
                                 .is_watched = is_watched,
-                                .job = transit.job});
+                                .job = transit.job.id});
     });
 }
 
@@ -187,11 +187,11 @@ Handover GracefulRestart::take_handover(base::Instant now) {
                       .incarnation = of_.options.incarnation,
                       .made_at = now,
                       .clients = sessions_.take_all(now),
-                      .jobs = of_.calls.pools().running().take_all(),
+                      .jobs = of_.farm.pools().running().take_all(),
                       .envelopes = std::move(left_behind_),
                       .awaited_pools = of_.services.awaited(),
                       .protected_calls = of_.forwarder.protected_calls().store(),
-                      .kept_jobs = of_.calls.jobs().store(),
+                      .kept_jobs = of_.farm.jobs().store(),
                       .awaited_answers = of_.forwarder.confinement().store()};
     of_.connections.for_each([&](const Connection& client) {
         if (!client.is_handed_over || !client.terminal.up()) {
@@ -232,10 +232,10 @@ void GracefulRestart::take_over(Handover handover, base::Duration age, base::Ins
     }
     const base::Duration shift = now - age - handover.made_at;
     if (age < Availability::restart_timeout) {  // or else the workers report their jobs
-        of_.calls.pools().running().restore(handover.jobs, shift, now);
+        of_.farm.pools().running().restore(handover.jobs, shift, now);
     }
     if (age < JobPeers::absence_max) {
-        of_.calls.jobs().restore(std::move(handover.kept_jobs), shift, now);
+        of_.farm.jobs().restore(std::move(handover.kept_jobs), shift, now);
     }
     const base::Duration job_watch_time =
         std::max(Availability::restart_timeout, of_.options.terminal.dead_after);

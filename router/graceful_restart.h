@@ -18,6 +18,7 @@
 #include "router/connections/client_sessions.h"
 #include "router/forwarding/forwarder.h"
 #include "router/handover.h"
+#include "router/pools/farm.h"
 #include "router/services/local_services.h"
 #include "router/table/returning.h"
 
@@ -33,7 +34,7 @@ public:
         gossip::Gossip& gossip;
         const RouteTable& table;
         Forwarder& forwarder;
-        Calls& calls;
+        Farm& farm;
         Returning& returning;
     };
     explicit GracefulRestart(Parts parts) : of_(parts) {}

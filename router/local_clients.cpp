@@ -201,7 +201,7 @@ void LocalClients::on_cancel(Connection& connection, base::ByteView body) {
 
 void LocalClients::on_renew(Connection& connection, base::ByteView body) {
     if (const std::optional<envelope::RequestKey> request = envelope::read_renew(body)) {
-        of_.calls.pools().running().jobs().renew(*request, connection.terminal.id(), of_.now);
+        of_.farm.pools().running().jobs().renew(*request, connection.terminal.id(), of_.now);
     } else {
         ++connection.terminal.counters().skipped;
     }
@@ -304,7 +304,7 @@ void LocalClients::on_work(Connection& connection, base::ByteView body) {
         }
     }
     of_.refresh_table();
-    of_.calls.pools().running().on_report(connection, report->jobs, of_.now);
+    of_.farm.pools().running().on_report(connection, report->jobs, of_.now);
 }
 
 void LocalClients::on_detach(Connection& connection, base::ByteView body) {

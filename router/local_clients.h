@@ -29,6 +29,7 @@ public:
         services::LocalServices& services;
         Forwarder& forwarder;
         Calls& calls;
+        Farm& farm;
         GracefulRestart& restart;
         // It ends a connection with GOODBYE.
         std::function<void(Connection&, std::string_view code, std::string_view why)> close;

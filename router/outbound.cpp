@@ -50,11 +50,11 @@ void add_outbound_links(Outbound& all, const Router& router) {
     });
 }
 
-void add_outbound_jobs(Outbound& all, const Calls& calls) {
-    const JobKeeper& keeper = calls.jobs();
+void add_outbound_jobs(Outbound& all, const Farm& farm) {
+    const JobKeeper& keeper = farm.jobs();
     all.has_transfer =
-        keeper.answers().is_sending_large() || !calls.pools().reserved_slots().empty();
-    all.has_owned_jobs = calls.pools().waiting() > 0;
+        keeper.answers().is_sending_large() || !farm.pools().reserved_slots().empty();
+    all.has_owned_jobs = farm.pools().waiting() > 0;
     for (const auto& [id, answer] : keeper.answers().all()) {
         all.has_envelopes = all.has_envelopes || is_undelivered(answer);
     }
@@ -76,7 +76,7 @@ Outbound Outbound::of(const Router& router, base::Instant opened_until) {
     Outbound all{.has_envelopes = router.forwarder().flow().held().waiting() > 0};
     add_outbound_streams(all, router.stream_ends(), opened_until);
     add_outbound_links(all, router);
-    add_outbound_jobs(all, router.calls());
+    add_outbound_jobs(all, router.farm());
     return all;
 }
 

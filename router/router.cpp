@@ -41,7 +41,7 @@ Router::Router(Options options, base::Random random, base::Instant now,
       now_(now),
       connections_(options_.numbering),
       gossip_(options_.gossip, options_.machine, options_.incarnation),
-      restart_({options_, connections_, services_, gossip_, table_, forwarder_, calls_,
+      restart_({options_, connections_, services_, gossip_, table_, forwarder_, farm_,
                 availability_.returning()}),
       limits_(options_, connections_, feed_.reports(),
               [this](Connection& connection, const std::string& why) {
@@ -61,9 +61,11 @@ Router::Router(Options options, base::Random random, base::Instant now,
                      has_news_ = true;
                      return requests_.on_envelope(request, transit, now_);
                  }),
-      calls_(options_, connections_, forwarder_.destinations(), availability_,
-             forwarder_.counters(), forwarder_, now),
-      clients_({options_, now_, connections_, services_, forwarder_, calls_, restart_,
+      calls_(options_, connections_, forwarder_.destinations(), forwarder_.counters(), forwarder_),
+      farm_({options_, connections_, forwarder_.destinations(), availability_, services_,
+             forwarder_.counters(), calls_, forwarder_, feed_.reports()},
+            now),
+      clients_({options_, now_, connections_, services_, forwarder_, calls_, farm_, restart_,
                 std::bind_front(&Router::close, this), [this] { refresh(); },
                 [this] { record_services(); }}),
       streams_(options_, connections_, paths_, gossip_, traffic_),
@@ -72,7 +74,8 @@ Router::Router(Options options, base::Random random, base::Instant now,
       topics_({options_, now_, connections_, gossip_, paths_, stream_transport_,
                forwarder_.refusal_log()}),
       stream_ends_({options_, now_, services_, streams_, forwarder_, calls_, stream_transport_,
-                    limits_, feed_.reports(), availability_.machines(), &topics_}),
+                    limits_, feed_.reports(), availability_,
+                    std::bind_front(&Topics::on_feed, &topics_)}),
       direct_paths_({{options_, connections_, limits_, traffic_, feed_.reports()},
                      peering_,
                      gossip_,
@@ -99,6 +102,7 @@ Router::Router(Options options, base::Random random, base::Instant now,
                  paths_,
                  forwarder_,
                  calls_,
+                 farm_,
                  history_,
                  feed_.log(),
                  traffic_,
@@ -111,6 +115,8 @@ Router::Router(Options options, base::Random random, base::Instant now,
                  &direct_paths_,
                  &topics_},
                 forwarder_) {
+    calls_.attach(farm_);
+    forwarder_.addresses().set_request_reader(traits_of_request);
     calls_.tracer().seed(random);
     streams_.set_tracer(calls_.tracer());
     options_.access.roles = records_.roles().lookup();
@@ -274,7 +280,7 @@ void Router::on_ended(Connection& connection) {
     for (envelope::Discard& lost : forwarder_.backlogs().on_ended(connection)) {
         forwarder_.discards().report(std::move(lost), &connection, now_);
     }
-    calls_.pools().on_client_ended(connection, now_);
+    farm_.pools().on_client_ended(connection, now_);
     topics_.on_client_ended(terminal.id());
     if (connection.kind != LinkKind::ordinary) {
         connection.kind == LinkKind::direct ? direct_paths_.links().on_ended(connection)
@@ -684,7 +690,7 @@ void Router::on_deadline(base::Instant now) {
         check_drains();
     }
     if (services_.next_awaited_review() <= now) {
-        review_awaited_workers();
+        farm_.review_awaited_workers(now);
     }
     peering_.settle_contests(now);
     peering_.end_suspended(now);
@@ -692,7 +698,7 @@ void Router::on_deadline(base::Instant now) {
     records_.on_deadline(now);
     gossip_.on_deadline(now);
     record({Event::deadline, {}, {}});
-    if (forwarder_.waiting() > 0 || !calls_.pools().empty() ||
+    if (forwarder_.waiting() > 0 || !farm_.pools().empty() ||
         forwarder_.discards().next_deadline() <= now) {
         refresh();
     }
@@ -707,6 +713,7 @@ void Router::on_deadline(base::Instant now) {
         refresh();
         review_tunnels();
     }
+    farm_.pools().expire_copies(now);
     calls_.on_deadline(now);
     forwarder_.on_deadline(now);
 }
@@ -733,14 +740,27 @@ base::Instant Router::next_deadline() const {
         (!streams_.queues().empty() && streams_.queues().has_due())) {
         return now_;
     }
-    return std::min(
-        {connections_.next_deadline(), peering_.next_deadline(), gossip_.next_deadline(),
-         forwarder_.next_deadline(), calls_.next_deadline(), services_.next_drain_check(),
-         services_.next_awaited_review(), services_.next_probe(), feed_.next_deadline(),
-         availability_.machines().next_sweep(), forwarder_.refusal_log().next_report(),
-         requests_.next_deadline(), tunnels_.next_deadline(), tunnels_.next_review(),
-         stream_ends_.next_deadline(), direct_paths_.next_deadline(), table_.next_expiry(),
-         records_.roles().next_deadline(), records_.next_deadline(), topics_.next_deadline(now_)});
+    return std::min({connections_.next_deadline(),
+                     peering_.next_deadline(),
+                     gossip_.next_deadline(),
+                     forwarder_.next_deadline(),
+                     calls_.next_deadline(),
+                     farm_.pools().next_deadline(),
+                     services_.next_drain_check(),
+                     services_.next_awaited_review(),
+                     services_.next_probe(),
+                     feed_.next_deadline(),
+                     availability_.machines().next_sweep(),
+                     forwarder_.refusal_log().next_report(),
+                     requests_.next_deadline(),
+                     tunnels_.next_deadline(),
+                     tunnels_.next_review(),
+                     stream_ends_.next_deadline(),
+                     direct_paths_.next_deadline(),
+                     table_.next_expiry(),
+                     records_.roles().next_deadline(),
+                     records_.next_deadline(),
+                     topics_.next_deadline(now_)});
 }
 
 // Adds the reports about routes, holds, refusals and gossip, and turns all reports of this turn
@@ -749,9 +769,10 @@ void Router::collect_events() {
     feed_.report_changes(history_);
     const FlowControl& flow = forwarder_.flow();
     if (feed_.wants_holds(!flow.empty() || flow.has_queue_holds(), now_)) {
-        feed_.report_holds(held_now(flow, calls_.pools(), connections_, peering_.neighbours(),
-                                    services_.attachments(), options_),
-                           now_);
+        EventFeed::Held held =
+            held_now(flow, connections_, peering_.neighbours(), services_.attachments(), options_);
+        farm_.add_holds(held);
+        feed_.report_holds(held, now_);
     }
     const auto add = [this](std::vector<base::Report> more) {
         std::move(more.begin(), more.end(), std::back_inserter(feed_.reports()));
@@ -763,7 +784,7 @@ void Router::collect_events() {
     const auto add_all = [&]() __attribute__((flatten)) {
         add(forwarder_.answer_watch().take_reports());
         add(calls_.take_breaker_reports());
-        add(calls_.jobs().owned().take_reports());
+        add(farm_.jobs().owned().take_reports());
         add(gossip_.take_reports());
     };
     add_all();
@@ -787,8 +808,10 @@ void Router::end_turn(base::Instant now) {
         refresh();
         stream_ends_.turn();
     }
-    if (calls_.pools().needs_turn(now)) {
-        pool_turn();
+    if (farm_.pools().needs_turn(now)) {
+        farm_.mark_failing_workers(now);
+        refresh();
+        farm_.pools().turn(now);
     }
     // A link takes the next announcement when the one before it has been written. So a slow link
     // never has more than one in its queue.

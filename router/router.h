@@ -13,8 +13,10 @@
 //   If has_only_streamed(), turn_streams() can make that true.
 //
 // Each part keeps its own state: Peering the links to other routers, LocalServices the services of
-// this machine, Gossip the routes, Forwarder the envelopes, Calls the open requests, and StreamEnds
-// the byte streams. Router calls them in the right order, and passes their results on.
+// this machine, Gossip the routes, Forwarder the envelopes, Calls the open requests, Farm the
+// jobs, and StreamEnds the byte streams. Router calls them in the right order, and passes their
+// results on. It also decides when a silence is excused and when a drain has ended (serving.cpp), and
+// in which order the parts stop (stopping.cpp).
 #pragma once
 
 #include <functional>
@@ -40,6 +42,7 @@
 #include "router/links/traffic.h"
 #include "router/links/tunnels.h"
 #include "router/local_clients.h"
+#include "router/pools/farm.h"
 #include "router/services/local_services.h"
 #include "router/stream_ends/stream_ends.h"
 #include "router/topics/topics.h"
@@ -102,8 +105,9 @@ public:
     }
     // The same, but byte streams may have had traffic, too.
     bool has_only_streamed() const {
-        return !has_news_ && forwarder_.is_idle() && calls_.is_idle() && !paths_.has_news() &&
-               !tunnels_.has_opens() && !feed_.has_reports() && topics_.is_idle();
+        return !has_news_ && forwarder_.is_idle() && calls_.is_idle() && farm_.is_idle() &&
+               !paths_.has_news() && !tunnels_.has_opens() && !feed_.has_reports() &&
+               topics_.is_idle();
     }
     // Does only the byte streams' part of a turn. A whole turn must follow by streaming_deadline(),
     // because direct links learn of the traffic there.
@@ -223,7 +227,7 @@ public:
     bool is_stopping() const { return restart_.is_stopping(); }
     // These three are for `jetway agent`. The farewell goes out with announce_stop().
     void set_farewell(std::string_view why) { gossip_.set_farewell(why); }
-    void on_all_signalled(base::Instant now) { calls_.jobs().attempts().on_all_signalled(now); }
+    void on_all_signalled(base::Instant now) { farm_.jobs().attempts().on_all_signalled(now); }
     bool is_dismissed() const { return is_dismissed_; }
     // True if no client waits for an answer, or has sent or received an envelope for so long.
     bool is_quiet(base::Duration quiet, base::Instant now) const;
@@ -268,10 +272,10 @@ public:
         peering_.set_tcp_sampler(std::move(sampler));
     }
     void set_process_check(std::function<bool(std::int64_t pid)> exists) {
-        calls_.pools().running().set_process_check(std::move(exists));
+        farm_.pools().running().set_process_check(std::move(exists));
     }
     // The ids of jobs are made from it, so that nobody can guess them.
-    void set_job_secret(std::string secret) { calls_.jobs().peers().set_secret(std::move(secret)); }
+    void set_job_secret(std::string secret) { farm_.jobs().peers().set_secret(std::move(secret)); }
     void set_storage(Storage* storage) { requests_.set_storage(storage); }
     // The CPU time of this thread. It measures how long answers to control requests take.
     void set_cpu_clock(std::function<base::Instant()> clock) {
@@ -365,6 +369,7 @@ public:
     const Paths& paths() const { return paths_; }
     const Forwarder& forwarder() const { return forwarder_; }
     const Calls& calls() const { return calls_; }
+    const Farm& farm() const { return farm_; }
     const Topics& topics() const { return topics_; }
     const gossip::Gossip& gossip() const { return gossip_; }
     const History& history() const { return history_; }
@@ -416,9 +421,6 @@ private:
              std::vector<std::pair<std::string, std::string>> fields);
     // serving.cpp
     bool is_excused_by_work(Connection& client, bool is_silent);
-    bool is_pool(const std::string& service) const;
-    void pool_turn();
-    void review_awaited_workers();
     void deploy_services();
     void probe_services();
     services::WorkInProgress work_in_progress() const;
@@ -450,6 +452,7 @@ private:
     Paths paths_;
     Forwarder forwarder_;
     Calls calls_;
+    Farm farm_;
     LocalClients clients_;
     StreamForwarder streams_;
     StreamTransport stream_transport_;

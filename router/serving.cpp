@@ -69,56 +69,19 @@ void Router::record_services() {
         }
         if (change.cause == services::ServiceChange::Cause::attach && client != nullptr) {
             availability_.returning().forget_instance(change.service, client->client_number);
-            calls_.pools().running().on_attached(*client, change.service, now_);
+            farm_.pools().running().on_attached(*client, change.service, now_);
         }
         const bool has_left = (change.cause == services::ServiceChange::Cause::detach ||
                                change.cause == services::ServiceChange::Cause::drain) &&
                               (!change.state || change.state->up == 0);
-        if (has_left && is_pool(change.service)) {
-            services_.await_worker(change.service, Availability::worker_timeout, now_);
+        if (has_left) {
+            farm_.on_worker_left(change.service, now_);
         }
         history_.note_service(options_.machine, change.service, change.state,
                               {event_of(change.cause), client != nullptr ? client->client : "", {}},
                               now_);
     }
     std::move(changes.reports.begin(), changes.reports.end(), std::back_inserter(feed_.reports()));
-}
-
-// The route table may be behind, so this also asks what has been set here.
-bool Router::is_pool(const std::string& service) const {
-    const ServiceEntry* known = table_.service(service);
-    const services::PolicySettings::Setting* ours = services_.policies().find(service);
-    return (known != nullptr && known->policy->kind == services::Policy::Kind::pool) ||
-           (ours != nullptr && ours->policy.kind == services::Policy::Kind::pool);
-}
-
-void Router::review_awaited_workers() {
-    std::set<std::string> busy;
-    calls_.pools().running().jobs().for_each([&busy](const PoolJob& job) {
-        if (job.client != 0) {
-            busy.insert(job.service);
-        }
-    });
-    services_.review_awaited([&busy](const std::string& name) { return busy.contains(name); },
-                             Availability::worker_timeout, now_);
-}
-
-void Router::pool_turn() {
-    WorkerPools& pools = calls_.pools();
-    for (const WorkerBreakers::Change& change : pools.running().breakers().take_changes(now_)) {
-        services_.mark_worker(change.worker, change.service, envelope::reason_breaker_open,
-                              change.is_ejected);
-        if (const Connection* worker = connections_.find(change.worker);
-            worker != nullptr && change.is_ejected) {
-            feed_.reports().push_back(
-                breaker_opened(change.service, worker->client, "its jobs fail"));
-        }
-    }
-    for (const auto& [worker, is_failing] : pools.running().records().take_changes()) {
-        services_.mark_worker(worker.first, worker.second, envelope::reason_jobs_fail, is_failing);
-    }
-    refresh();
-    pools.turn(now_);
 }
 
 // Tells gossip if the services have changed. It asks for the catalog when it needs it.
@@ -150,7 +113,7 @@ bool Router::is_excused_by_work(Connection& client, bool is_silent) {
         const ServiceEntry* service = table_.service(name);
         return service != nullptr && std::ranges::count_if(service->offers, &Offer::up) == 1;
     };
-    return calls_.pools().running().jobs().is_busy(client.terminal.id()) ||
+    return farm_.pools().running().jobs().is_busy(client.terminal.id()) ||
            (now_ < *client.busy_until &&
             std::ranges::any_of(services_.attachments().names(client.terminal.id()),
                                 is_only_instance));
@@ -189,9 +152,9 @@ void Router::probe_services() {
 
 services::WorkInProgress Router::work_in_progress() const {
     services::WorkInProgress work =
-        survey_work(connections_, services_.attachments(), calls_.pools().running().jobs(),
+        survey_work(connections_, services_.attachments(), farm_.pools().running().jobs(),
                     stream_ends_.uses(), now_);
-    for (const std::string& service : calls_.pools().reserved_slots()) {
+    for (const std::string& service : farm_.pools().reserved_slots()) {
         ++work[service].jobs;
         work[service].oldest_job = std::min(work[service].oldest_job, now_);
     }
@@ -199,7 +162,7 @@ services::WorkInProgress Router::work_in_progress() const {
 }
 
 void Router::check_drains() {
-    const WorkerPools& pools = calls_.pools();
+    const WorkerPools& pools = farm_.pools();
     LocalServices::RouterActivity activity;
     if (!is_stopping()) {
         stream_ends_.close_idle();
@@ -317,7 +280,7 @@ base::Result<base::Bytes> Router::respond(const ControlRequest& request) {
                  return group_neighbours(gossip_, neighbours(),
                                          services_.drains().keeps_relaying());
              },
-         .waiting_jobs = calls_.pools().waiting() + calls_.jobs().answers().all().size(),
+         .waiting_jobs = farm_.pools().waiting() + farm_.jobs().answers().all().size(),
          .unsent_topic_messages =
              [this] { return unsent_topic_messages(topics_.report(), options_.machine); }});
 }

@@ -46,7 +46,7 @@ void Router::begin_shutdown(base::Instant now) {
     // Envelopes that wait for another router would end with this one. Their senders must hear of it.
     refresh();
     availability_.stop();
-    calls_.pools().stop(now);
+    farm_.pools().stop(now);
     forwarder_.on_table_changed(now);
     topics_.stop();
     tunnels_.stop();  // without a route back to here, nothing in them would be acknowledged

@@ -72,6 +72,8 @@ jetway_test(protocols/enrollment jetway_enrollment)
 jetway_test(router/streams jetway_sim)
 jetway_test(protocols/names jetway_names)
 jetway_test(protocols/tracing jetway_tracing)
+jetway_test(mesh jetway_mesh)
+jetway_link_first(test_mesh mesh)  # all of it, so the link fails if any part needs a feature
 jetway_test(router jetway_sim FOLDERS control ${router_folders})
 jetway_test(protocols/ninep jetway_ninep)
 jetway_test(faces/mounts jetway_mounts)

@@ -19,18 +19,30 @@ namespace fs = std::filesystem;
 
 const fs::path root = source_root;
 
-const std::set<std::string> mesh = {"base",
-                                    "envelope",
-                                    "terminal",
-                                    "gossip",
-                                    "router/services",
-                                    "router",
-                                    "protocols/tracing",
-                                    "protocols/enrollment"};
+using Rooms = std::set<std::string>;
 
-std::set<std::string> mesh_and(std::set<std::string> more) {
-    more.insert(mesh.begin(), mesh.end());
-    return more;
+Rooms operator+(Rooms some, const Rooms& more) {
+    some.insert(more.begin(), more.end());
+    return some;
+}
+
+// The folders of one library may include each other.
+const Rooms core = {"router/connections", "router/table", "router/links",
+                    "router/forwarding",  "router/calls", "router/events"};
+const Rooms farm = {"router/pools", "router/jobs"};
+const Rooms features = farm + Rooms{"router/stream_ends", "router/topics", "router/direct"};
+const Rooms below_router = {"base",
+                            "envelope",
+                            "terminal",
+                            "gossip",
+                            "router/services",
+                            "protocols/tracing",
+                            "protocols/enrollment"};
+const Rooms up_to_core = core + below_router + Rooms{"router/streams"};
+const Rooms mesh = below_router + core + features + Rooms{"router/control", "router"};
+
+Rooms mesh_and(const Rooms& more) {
+    return mesh + more;
 }
 
 const std::map<std::string, std::set<std::string>> may_include = {
@@ -43,9 +55,19 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"protocols/tracing", {"base", "envelope"}},
     {"protocols/names", {"base", "envelope"}},
     {"protocols/enrollment", {"base", "envelope"}},
-    {"router",
-     {"base", "envelope", "terminal", "gossip", "router/services", "router/streams",
-      "protocols/tracing", "protocols/enrollment"}},
+    {"router/connections", up_to_core},
+    {"router/table", up_to_core},
+    {"router/links", up_to_core},
+    {"router/forwarding", up_to_core},
+    {"router/calls", up_to_core},
+    {"router/events", up_to_core},
+    {"router/jobs", up_to_core},
+    {"router/pools", up_to_core + farm},
+    {"router/stream_ends", up_to_core},
+    {"router/topics", up_to_core + Rooms{"router/stream_ends"}},
+    {"router/direct", up_to_core + Rooms{"router/stream_ends"}},
+    {"router/control", up_to_core + features},
+    {"router", up_to_core + features + Rooms{"router/control"}},
     {"router/discovery", mesh},
     {"config", mesh_and({"protocols/http"})},
     {"faces/ingress", mesh_and({"config", "protocols/http"})},
@@ -75,26 +97,9 @@ const std::map<std::string, std::set<std::string>> may_include = {
                       "protocols/http", "protocols/enrollment", "runtime/haproxy"})},
 };
 
-const std::set<std::string> pure = {"base",
-                                    "envelope",
-                                    "terminal",
-                                    "gossip",
-                                    "router/services",
-                                    "router/streams",
-                                    "protocols/names",
-                                    "router",
-                                    "config",
-                                    "faces/ingress",
-                                    "protocols/ninep",
-                                    "faces/mounts",
-                                    "faces/svc",
-                                    "faces/http",
-                                    "faces/console",
-                                    "sim",
-                                    "router/discovery",
-                                    "protocols/http",
-                                    "protocols/tracing",
-                                    "protocols/enrollment"};
+const Rooms pure = mesh_and({"router/streams", "router/discovery", "protocols/names",
+                             "protocols/ninep", "protocols/http", "config", "faces/ingress",
+                             "faces/mounts", "faces/svc", "faces/http", "faces/console", "sim"});
 
 // Must not appear in the pure rooms.
 const std::vector<std::regex> impure = {
@@ -104,7 +109,7 @@ const std::vector<std::regex> impure = {
     std::regex(R"(\b(getenv|time|rand)\()"),
 };
 
-// A folder such as router/control belongs to the room around it.
+// A folder such as cli/map belongs to the room around it.
 std::string room_of(const std::string& folder) {
     const std::size_t last = folder.rfind('/');
     return may_include.contains(folder) || last == std::string::npos
@@ -132,24 +137,40 @@ std::vector<std::string> lines(const fs::path& path) {
     return all;
 }
 
+// False if this line of a file in `room` includes a header of a room that isn't below it.
+bool may_have(const std::string& room, const std::string& line) {
+    static const std::regex include(R"re(^#include ["<](([a-z_]+/)*[a-z_]+)/[a-z_0-9]+\.h[">])re");
+    std::smatch match;
+    if (!std::regex_search(line, match, include) || !fs::exists(root / match[1].str())) {
+        return true;
+    }
+    const std::string other = room_of(match[1]);
+    return other == room || may_include.at(room).contains(other);
+}
+
 }  // namespace
 
 TEST_SUITE("layers") {
     TEST_CASE("each room includes only itself and the rooms below it") {
-        const std::regex include(R"re(^#include "(([a-z_]+/)*[a-z_]+)/[a-z_0-9]+\.h")re");
         for (const auto& [room, below] : may_include) {
             REQUIRE_FALSE(sources(room).empty());
             for (const fs::path& path : sources(room)) {
                 for (const std::string& line : lines(path)) {
-                    std::smatch match;
-                    if (std::regex_search(line, match, include)) {
-                        const std::string other = room_of(match[1]);
-                        INFO(path.string(), " includes ", other);
-                        CHECK((other == room || below.count(other) == 1));
-                    }
+                    INFO(path.string(), ": ", line);
+                    CHECK(may_have(room, line));
                 }
             }
         }
+    }
+
+    TEST_CASE("a planted include of a feature fails in the core, and in another feature") {
+        for (const std::string& room : core) {
+            for (const std::string& above : features + Rooms{"router/control", "router"}) {
+                CHECK_FALSE(may_have(room, "#include \"" + above + "/planted.h\""));
+                CHECK_FALSE(may_have(room, "#include <" + above + "/planted.h>"));
+            }
+        }
+        CHECK_FALSE(may_have("router/topics", "#include \"router/pools/farm.h\""));
     }
 
     TEST_CASE("the core makes no system call, reads no clock, starts no thread and writes no log") {

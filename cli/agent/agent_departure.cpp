@@ -86,7 +86,7 @@ void AgentDeparture::publish_work() const {
             !router.services().attachments().names(client.terminal.id()).empty();
         const router::ClientWork& work = client.forwarding.work;
         const bool has_jobs =
-            router.calls().pools().running().jobs().is_busy(client.terminal.id()) ||
+            router.farm().pools().running().jobs().is_busy(client.terminal.id()) ||
             work.owed(loop_.now()) > 0 ||
             (draining_since_ != base::never && !work.reported().empty());
         if (pid > 0 && (is_attached || has_jobs || !client.forwarding.detached.empty())) {
@@ -132,7 +132,7 @@ void AgentDeparture::note_incoming() {
 
 bool AgentDeparture::runs_jobs() const {
     bool has_one = false;
-    server_.router().calls().pools().running().jobs().for_each(
+    server_.router().farm().pools().running().jobs().for_each(
         [&has_one](const router::PoolJob& job) { has_one = has_one || job.client != 0; });
     return has_one;
 }

@@ -1,5 +1,6 @@
 // Doctor: finds what is wrong in a mesh from what its routers say, the worst first. It does not
 // guess: every finding repeats what a router said, and names a command that shows more.
+// The checks read event names (base/report.h) and cause codes (base/cause.h), and no sentences.
 #pragma once
 
 #include <nlohmann/json.hpp>

@@ -2,27 +2,30 @@
 // and it tells the tables that want to know. They all match by envelope::RequestKey.
 //
 //   on_request()     the instance is chosen        InFlight: `least-conn`, breakers, timeouts
-//   take_for_pool()  it must wait for a worker     WorkerPools
 //   keep_copy()      it leaves in a tunnel         SentCopies, in case of give_back() at the other end
 //   on_delivered()   a service here has got it     ServiceMeters, Tracer
 //   on_answer(), on_cancel()                       all of them
 //
-// Routers tell each other of pools and cancellations in *notices*: error envelopes to
-// `router@machine`, which older routers drop (docs/protocol.md, "Notices").
+// It also sends and takes the notices about single requests. The jobs of pools belong to farm().
 #pragma once
 
 #include "envelope/call.h"
 #include "envelope/request_key.h"
 #include "router/calls/in_flight.h"
+#include "router/calls/job_hooks.h"
+#include "router/calls/sent_copies.h"
 #include "router/calls/service_meters.h"
 #include "router/calls/tracer.h"
 #include "router/forwarding/access_check.h"
 #include "router/forwarding/decision.h"
-#include "router/pools/worker_pools.h"
+#include "router/table/availability.h"
 
 namespace jetway::router {
 
-class Calls final : private WorkerPools::Actions {
+class JobKeeper;
+class WorkerPools;
+
+class Calls final {
 public:
     // Sends the jobs that have waited, and the envelopes that Calls makes. Forwarder implements it.
     class Outlet : public JobOutlet {
@@ -35,19 +38,20 @@ public:
 
     // All of these must outlive this object.
     Calls(const Options& options, ConnectionTable& connections, const Destinations& destinations,
-          const Availability& availability, Counters& counters, Outlet& outlet,
-          base::Instant now = {})
+          Counters& counters, Outlet& outlet)
         : options_(options),
           connections_(connections),
           destinations_(destinations),
-          availability_(availability),
           counters_(counters),
-          outlet_(outlet),
-          pools_(options, connections, destinations, availability, outlet, *this, counters, now) {}
+          outlet_(outlet) {}
+    Calls(const Calls&) = delete;
+    Calls& operator=(const Calls&) = delete;
 
-    // Returns false if the envelope is no job for a pool of this router.
-    bool take_for_pool(Transit& transit, const Destination& to, const Decision& decision,
-                       base::Instant now);
+    // Without this, no envelope is a job. `farm` must outlive the use of this object.
+    void attach(JobHooks& farm) { farm_ = &farm; }
+    JobHooks& farm() { return *farm_; }
+    const JobHooks& farm() const { return *farm_; }
+
     // No other router can pass a protected envelope on. So its first router keeps a copy, and a
     // machine whose instance has left gives the envelope back, by a notice.
     void keep_copy(const SentCopies::State& state, std::string_view machine, base::ByteView head,
@@ -75,17 +79,13 @@ public:
     // For a sampled envelope that was delivered. The span of a request lasts until its answer.
     void end_span_at_answer(Transit& transit, const ServiceEntry* service, base::Instant now);
     void on_refused(const envelope::EnvelopeView& view, Refusal refusal);
-    // A client may not send this answer. If it is for a job, the job is lost: returns true.
-    bool on_forbidden_answer(const Transit& answer, std::string_view why, base::Instant now);
     // The answer was refused, because its machine may no longer offer the service. Tells its receiver.
     void on_offer_removed(const envelope::EnvelopeView& answer, std::string_view machine,
                           base::Instant now);
-    // No error follows a refused notice. If it asks for a slot, this tells its router instead.
-    void on_forbidden_notice(const envelope::EnvelopeView& view, base::Instant now);
 
     // Call it for each answer that begins or ends at this router.
     void on_answer(Transit& answer, base::Instant now);
-    // While pools() is empty, these two do the same. The second is only for a service here.
+    // Unless farm() is busy, these two do the same. The second is only for a service here.
     void on_passing_answer(const envelope::EnvelopeView& view, TerminalId from, base::Instant now) {
         in_flight_.note_answer(view, now, from);
     }
@@ -99,28 +99,41 @@ public:
 
     // A client no longer wants the answer to a request.
     void on_cancel(Connection& from, const envelope::Cancel& cancel, base::Instant now);
-    // For an envelope to this router. Returns false if it is no notice.
-    bool take_notice(const Transit& transit, base::Instant now);
+    // Tells the instances of the service at that machine that the request is cancelled.
+    void cancel_at(std::string_view machine, std::string_view service,
+                   const envelope::Cancel& request, base::Instant now);
+
+    void take_cancellation(const Transit& notice, std::string_view service, base::Instant now);
+    void take_request_notice(const Transit& transit, const envelope::ErrorFields& error,
+                             base::Instant now);
+    void send_notice(const RequestNotice& notice, base::Instant now);
+    // Sends an error or a notice in this router's name.
+    void send_error(envelope::EnvelopeFields fields, envelope::ErrorFields error, bool is_protected,
+                    base::Instant now, std::uint8_t flags = 0);
+    // Answers a request with an error of this router.
+    void fail(std::string_view answer_to, base::ByteView id, envelope::ErrorFields error,
+              bool is_protected, base::Instant now);
 
     // Tells callers that the `timeout` of a policy is over, and their routers of answered hairpins.
     void on_deadline(base::Instant now);
     base::Instant next_deadline() const {
-        return std::min({in_flight_.next_deadline(), pools_.next_deadline(),
-                         protected_copies_.next_deadline()});
+        return std::min(in_flight_.next_deadline(), protected_copies_.next_deadline());
     }
     // True if nothing waits for the end of a turn.
-    bool is_idle() const { return pools_.empty() && !in_flight_.has_news() && jobs().is_idle(); }
+    bool is_idle() const { return !in_flight_.has_news(); }
     std::vector<base::Report> take_breaker_reports() { return in_flight_.take_reports(); }
 
     const InFlight& in_flight() const { return in_flight_; }
-    JobKeeper& jobs() { return pools_.keeper(); }
-    const JobKeeper& jobs() const { return pools_.keeper(); }
-    WorkerPools& pools() { return pools_; }
-    const WorkerPools& pools() const { return pools_; }
     ServiceMeters& meters() { return meters_; }
     const ServiceMeters& meters() const { return meters_; }
     Tracer& tracer() { return tracer_; }
     const Tracer& tracer() const { return tracer_; }
+
+    // Only for programs with a router inside. The farm defines them, and others use Router::farm().
+    JobKeeper& jobs();
+    const JobKeeper& jobs() const;
+    WorkerPools& pools();
+    const WorkerPools& pools() const;
 
 private:
     // Listeners of `service@*` need not answer, and a streamed call answers by its stream.
@@ -134,28 +147,17 @@ private:
     void end_span_of(std::uint64_t request, base::ByteView error, base::Instant now);
     void cancel_here(std::string_view service, const envelope::Cancel& cancel, Trust trust,
                      base::Instant now);
-    void send_error(envelope::EnvelopeFields fields, envelope::ErrorFields error, bool is_protected,
-                    base::Instant now, std::uint8_t flags = 0);
-    void send_notice(const SlotNotice& notice, base::Instant now) override;
-    void send_notice(const RequestNotice& notice, base::Instant now) override;
-    void take_request_notice(const Transit& transit, const envelope::ErrorFields& error,
-                             base::Instant now);
     bool take_back(const RequestNotice& notice, bool is_from_tunnel, base::Instant now);
-    void send_job_error(const PoolJob& job, Refusal refusal, std::string_view why,
-                        base::Instant now);
-    void fail_job(const PoolJob& job, std::string_view why, base::Instant now) override;
-    void expire_job(const PoolJob& job, base::Instant now) override;
-    void cancel_job(const PoolJob& job, base::Instant now) override;
     const RouteTable& table() const { return destinations_.table(); }
 
     const Options& options_;
     ConnectionTable& connections_;
     const Destinations& destinations_;
-    const Availability& availability_;
     Counters& counters_;
     Outlet& outlet_;
     InFlight in_flight_;
-    WorkerPools pools_;
+    JobHooks no_farm_;
+    JobHooks* farm_ = &no_farm_;
     SentCopies protected_copies_;
     ServiceMeters meters_{options_.metered_services};
     Tracer tracer_{options_.tracing};

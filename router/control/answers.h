@@ -18,6 +18,7 @@
 #include "router/links/connection_limits.h"
 #include "router/links/dial_schedule.h"
 #include "router/links/revocations.h"
+#include "router/pools/farm.h"
 #include "router/services/local_services.h"
 
 namespace jetway::router {
@@ -62,6 +63,7 @@ struct RouterState {
     const Paths& paths;
     const Forwarder& forwarder;
     const Calls& calls;
+    const Farm& farm;
     const History& history;
     const EventLog& events;
     const Traffic& traffic;
@@ -103,6 +105,18 @@ Answer answer_config(const RouterState& router, const ControlRequest& request);
 Answer answer_lookup(const RouterState& router, const ControlRequest& request);
 // A number for what the answer to `lookup` says. It is another one when that changes.
 std::uint64_t lookup_revision(const RouterState& router, const ControlRequest& request);
+
+// For AddressCheck.
+RequestTraits traits_of_request(base::ByteView data);
+
+// What the request `events` asks for.
+struct EventQuery {
+    std::optional<std::uint64_t> after;  // without it, the latest events
+    base::Report::Level level = base::Report::Level::info;
+    std::size_t limit = 0;
+};
+// Fails with `bad-envelope` if there is no such level.
+base::Result<EventQuery> read_event_query(const ControlRequest& request);
 
 // Parts that several answers share.
 Answer past_routes(const RouterState& router, std::uint64_t age_ms);

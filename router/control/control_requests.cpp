@@ -265,6 +265,16 @@ std::string too_long_request() {
            " bytes, with its id and the address for the answer";
 }
 
+// Requests::begin limits the answer to a partial `explain`.
+RequestTraits traits_of_request(base::ByteView data) {
+    if (data.size() > longest_request) {
+        return {.why_too_long = too_long_request()};
+    }
+    const base::Result<ControlRequest> asked = read_control_request(data);
+    return {.changes_router = asked && asked->changes_router(),
+            .is_open_to_all = asked && asked->name == "explain" && asked->flag("partial")};
+}
+
 base::Error no_such_request(std::string_view name) {
     std::vector<std::string_view> known;
     std::string list;

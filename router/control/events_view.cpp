@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "base/in_quotes.h"
 #include "router/control/answers.h"
 
 namespace jetway::router {
@@ -15,6 +16,26 @@ std::int64_t age_ms(base::Instant then, base::Instant now) {
 }
 
 }  // namespace
+
+base::Result<EventQuery> read_event_query(const ControlRequest& request) {
+    using Level = base::Report::Level;
+    constexpr std::size_t most_events = 1'000;  // in one answer
+    EventQuery query;
+    query.after = request.number("after");
+    query.limit =
+        std::min<std::uint64_t>(request.number("limit").value_or(most_events), most_events);
+    if (!request.texts.contains("level")) {
+        return query;
+    }
+    for (const Level level : {Level::debug, Level::info, Level::warning, Level::error}) {
+        if (level_name(level) == request.text("level")) {
+            query.level = level;
+            return query;
+        }
+    }
+    return base::Error{"bad-envelope", "`level` must be debug, info, warning or error, not " +
+                                           base::in_quotes(request.text("level"))};
+}
 
 Answer answer_events(const RouterState& router, const ControlRequest& request) {
     const base::Result<EventQuery> read = read_event_query(request);

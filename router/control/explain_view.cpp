@@ -176,7 +176,7 @@ void decide_without_worker(const RouterState& router, const Destination& to,
         decision.refusal == Refusal::bad_envelope || to.address.everywhere()) {
         return;
     }
-    if (router.calls.pools().can_serve(PoolKey::of(to, source), router.now)) {
+    if (router.farm.pools().can_serve(PoolKey::of(to, source), router.now)) {
         decision = {};
         decision.outcome = Decision::Outcome::waits;
     } else if (to.service == nullptr && to.address.machine.empty()) {
@@ -224,7 +224,7 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
             : router.forwarder.decider(asked_for, router.now)
                   .for_stream(router.forwarder.destinations(), target, what, {}, to.wanted);
     const services::Policy* pool =
-        router.calls.pools().policy_of(service != nullptr ? service->name : address.service);
+        router.farm.pools().policy_of(service != nullptr ? service->name : address.service);
     if (pool != nullptr && what == Takes::envelopes) {
         decide_without_worker(router, to, asked_for.source, decision);
     }

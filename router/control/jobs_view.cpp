@@ -83,14 +83,14 @@ void list_owned_jobs(const JobKeeper& keeper, JobList& jobs) {
 // An owner doesn't know that an answer is kept here, and learns the worker's name late. `attempts`
 // gets these facts.
 void list_attempts(const RouterState& router, JobList& jobs, JobList& attempts) {
-    const JobKeeper& keeper = router.calls.jobs();
+    const JobKeeper& keeper = router.farm.jobs();
     for (const auto& [id, attempt] : keeper.attempts().all()) {
         const JobRequest& request = attempt.request;
         const KeptAnswer* answer = keeper.answers().find(id);
         const base::Bytes worker_id = attempt.worker_id();
         const PoolJob* running =
             attempt.state == JobNote::Verb::running
-                ? router.calls.pools().running().jobs().find({request.answer_to, worker_id})
+                ? router.farm.pools().running().jobs().find({request.answer_to, worker_id})
                 : nullptr;
         const bool has_owner = !attempt.is_disowned && keeper.peers().is_reachable(request.owner());
         JobList& list = has_owner ? attempts : jobs;
@@ -104,13 +104,13 @@ void list_attempts(const RouterState& router, JobList& jobs, JobList& attempts) 
 }
 
 void list_jobs_without_ticket(const RouterState& router, JobList& jobs) {
-    router.calls.pools().running().jobs().for_each([&](const PoolJob& job) {
+    router.farm.pools().running().jobs().for_each([&](const PoolJob& job) {
         const MachineEntry* machine = router.forwarder.table().machine(job.machine);
         const bool is_listed_there =
             machine != nullptr && !machine->self && machine->reachable() && machine->owns_jobs();
         if (job.attempt == 0 && !job.is_watched && !is_listed_there && jobs.admits(job.service)) {
             jobs.add({without_alias({job.service, job.source, job.answer_to, job.id}),
-                      state_at_worker(router.calls.jobs(), job.machine), job.began, 1, job.machine,
+                      state_at_worker(router.farm.jobs(), job.machine), job.began, 1, job.machine,
                       router.terminal_name(job.worker)});
         }
     });
@@ -134,7 +134,7 @@ void list_waiting_jobs(const WorkerPools& pools, JobList& jobs) {
     const auto& owned = pools.keeper().owned().jobs();
     pools.for_each_waiting([&](const std::string& service, const WaitingQueue::Entry& entry) {
         if (jobs.admits(service)) {
-            const auto before = owned.find(entry.transit.job);
+            const auto before = owned.find(entry.transit.job.id);
             jobs.add({JobRequest::of(entry.view(), service, false), "waiting",
                       entry.transit.arrived,
                       before != owned.end() ? before->second.lost_workers.size() + 1 : 1});
@@ -147,11 +147,11 @@ void list_waiting_jobs(const WorkerPools& pools, JobList& jobs) {
 envelope::Json jobs_json(const RouterState& router, std::string_view service) {
     JobList jobs(service, router.now);
     JobList attempts(service, router.now);
-    list_owned_jobs(router.calls.jobs(), jobs);
+    list_owned_jobs(router.farm.jobs(), jobs);
     list_attempts(router, jobs, attempts);
     list_jobs_without_ticket(router, jobs);
-    list_answers_without_attempt(router.calls.jobs(), jobs);
-    list_waiting_jobs(router.calls.pools(), jobs);
+    list_answers_without_attempt(router.farm.jobs(), jobs);
+    list_waiting_jobs(router.farm.pools(), jobs);
     return {{"jobs", jobs.take_rows()},
             {"jobsLeftOut", jobs.left_out()},
             {"attempts", attempts.take_rows()}};

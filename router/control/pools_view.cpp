@@ -41,7 +41,7 @@ struct Pool {
 };
 
 std::map<std::string, Pool> find_pools(const RouterState& router) {
-    const WorkerPools& pools = router.calls.pools();
+    const WorkerPools& pools = router.farm.pools();
     std::map<std::string, Pool> all;
     router.forwarder.table().for_each_service([&](const ServiceEntry& service) {
         if (pools.policy_of(service.name) == nullptr) {
@@ -121,7 +121,7 @@ Json pools_json(const RouterState& router, std::string_view service) {
                 busy += worker.busy;
             }
             const WorkerRecords::Record& record =
-                router.calls.pools().running().records().of({terminal, name});
+                router.farm.pools().running().records().of({terminal, name});
             answer["workers"].push_back(
                 {{"service", name},
                  {"terminal", router.terminal_name(terminal)},
@@ -172,7 +172,7 @@ Json pools_json(const RouterState& router, std::string_view service) {
              {"blockedByAnswers", pool.is_blocked},
              {"blockedByMemory",
               pool.backlog.jobs > 0 &&
-                  !router.calls.jobs().owned().has_room(router.forwarder.table().service(name))}});
+                  !router.farm.jobs().owned().has_room(router.forwarder.table().service(name))}});
     }
     return answer;
 }

@@ -319,7 +319,7 @@ Json lookup_head(const RouterState& router, const ControlRequest& request, const
                                   !options.access.may_offer(service, options.machine);
         head["localForbidden"] = is_forbidden;
         policy += is_forbidden ? "!" : "";
-        if (const services::Policy* pool = router.calls.pools().policy_of(service);
+        if (const services::Policy* pool = router.farm.pools().policy_of(service);
             queueing_of(known, pool) != Queueing::none) {
             head["queued"] = true;
             policy += "queued";

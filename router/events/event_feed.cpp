@@ -4,7 +4,6 @@
 #include <array>
 #include <iterator>
 
-#include "base/in_quotes.h"
 #include "envelope/address.h"
 #include "router/connections/connection.h"
 #include "router/connections/options.h"
@@ -19,7 +18,6 @@ using Level = base::Report::Level;
 namespace {
 
 constexpr std::array<std::string_view, 4> level_names = {"debug", "info", "warning", "error"};
-constexpr std::size_t most_events = 1'000;                   // in one answer
 constexpr std::size_t reported_changes_max = 8;              // reported one by one
 constexpr base::Duration lasting = std::chrono::seconds(1);  // shorter holds are no events
 
@@ -53,24 +51,6 @@ base::Report report_of(const Change& change) {
 
 std::string_view level_name(Level level) {
     return level_names[static_cast<std::size_t>(level)];
-}
-
-base::Result<EventQuery> read_event_query(const ControlRequest& request) {
-    EventQuery query;
-    query.after = request.number("after");
-    query.limit =
-        std::min<std::uint64_t>(request.number("limit").value_or(most_events), most_events);
-    if (request.texts.contains("level")) {
-        const auto* const name =
-            std::find(level_names.begin(), level_names.end(), request.text("level"));
-        if (name == level_names.end()) {
-            return base::Error{"bad-envelope",
-                               "`level` must be debug, info, warning or error, not " +
-                                   base::in_quotes(request.text("level"))};
-        }
-        query.level = static_cast<Level>(name - level_names.begin());
-    }
-    return query;
 }
 
 std::vector<base::Report> EventFeed::take_reports() {
@@ -132,9 +112,9 @@ void EventFeed::collect(base::Instant now) {
     }
 }
 
-EventFeed::Held held_now(const FlowControl& holds, const WorkerPools& pools,
-                         const ConnectionTable& connections, const NeighbourTable& neighbours,
-                         const services::Attachments& attachments, const Options& options) {
+EventFeed::Held held_now(const FlowControl& holds, const ConnectionTable& connections,
+                         const NeighbourTable& neighbours, const services::Attachments& attachments,
+                         const Options& options) {
     EventFeed::Held held;
     for (const auto& [id, since] : holds.congested_services()) {
         if (const Connection* service = connections.find(id)) {
@@ -157,11 +137,6 @@ EventFeed::Held held_now(const FlowControl& holds, const WorkerPools& pools,
             held.emplace(envelope::make_address(service, machine),
                          one.until - options.terminal.hold_timeout);
         });
-    for (const auto& [name, backlog] : pools.backlogs()) {
-        if (backlog.held_since != base::never) {
-            held.emplace("pool " + name, backlog.held_since);
-        }
-    }
     return held;
 }
 

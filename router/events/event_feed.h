@@ -18,9 +18,7 @@
 #include "base/report.h"
 #include "base/result.h"
 #include "base/time.h"
-#include "router/control/control_requests.h"
 #include "router/events/event_log.h"
-#include "router/pools/worker_pools.h"
 #include "router/services/attachments.h"
 
 namespace jetway::router {
@@ -31,14 +29,6 @@ class FlowControl;
 class NeighbourTable;
 struct Options;
 
-// What the request `events` asks for.
-struct EventQuery {
-    std::optional<std::uint64_t> after;  // without it, the latest events
-    base::Report::Level level = base::Report::Level::info;
-    std::size_t limit = 0;
-};
-// Fails with `bad-envelope` if there is no such level.
-base::Result<EventQuery> read_event_query(const ControlRequest& request);
 std::string_view level_name(base::Report::Level level);
 
 class EventFeed {
@@ -78,8 +68,8 @@ private:
 };
 
 // Names everything that is held: services here, links, and services elsewhere.
-EventFeed::Held held_now(const FlowControl& holds, const WorkerPools& pools,
-                         const ConnectionTable& connections, const NeighbourTable& neighbours,
-                         const services::Attachments& attachments, const Options& options);
+EventFeed::Held held_now(const FlowControl& holds, const ConnectionTable& connections,
+                         const NeighbourTable& neighbours, const services::Attachments& attachments,
+                         const Options& options);
 
 }  // namespace jetway::router

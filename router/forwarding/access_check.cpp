@@ -178,7 +178,7 @@ void AccessCheck::note_request(const Transit& transit, const Destination& to,
         options_.access.find(target_of(to)) != nullptr) {
         client->forwarding.has_called_protected = true;
         const bool has_one_taker = decision.machine != nullptr && !to.address.everywhere() &&
-                                   transit.job_role == JobRole::none;
+                                   transit.job.role == JobRole::none;
         calls_.add(*client, view.id,
                    {.named = std::string(to.address.service),
                     .target = std::string(target_of(to)),

@@ -1,8 +1,6 @@
 #include "router/forwarding/address_check.h"
 
 #include "envelope/address.h"
-#include "router/control/control_requests.h"
-#include "router/jobs/job_wire.h"
 
 namespace jetway::router {
 
@@ -16,15 +14,9 @@ bool is_router(std::string_view address) {
     return address.starts_with("router") && envelope::split_address(address).service == "router";
 }
 
-// Every terminal may ask this of its own router. Requests::begin limits the answer.
-bool is_partial_explain(const envelope::EnvelopeView& view, std::string_view home) {
-    if (!is_router(view.destination) ||
-        view.destination != envelope::make_address("router", home) || view.is_answer() ||
-        view.data.size() > longest_request) {
-        return false;
-    }
-    const base::Result<ControlRequest> asked = read_control_request(view.data);
-    return asked && asked->name == "explain" && asked->flag("partial");
+bool asks_own_router(const envelope::EnvelopeView& view, std::string_view home) {
+    return is_router(view.destination) &&
+           view.destination == envelope::make_address("router", home) && !view.is_answer();
 }
 
 // Adds a key to the envelope, whose new body is in `body`.
@@ -104,7 +96,7 @@ std::optional<AddressCheck::Wrong> AddressCheck::check_destination(Connection& f
                               view.destination == from.forwarding.allowed_destination)) {
         return std::nullopt;
     }
-    if (is_partial_explain(view, options_.machine) &&
+    if (asks_own_router(view, options_.machine) && traits_of_(view.data).is_open_to_all &&
         (view.reply_to.empty() || view.reply_to == from.address)) {
         return std::nullopt;
     }
@@ -133,11 +125,11 @@ std::optional<AddressCheck::Wrong> AddressCheck::check_request(const Connection&
         return because(Refusal::forbidden,
                        options_.machine + " is confined, so it may not ask other routers");
     }
-    if (transit.view.data.size() > longest_request) {
-        return because(Refusal::too_large, too_long_request());
+    const RequestTraits asked = traits_of_(transit.view.data);
+    if (!asked.why_too_long.empty()) {
+        return because(Refusal::too_large, asked.why_too_long);
     }
-    const base::Result<ControlRequest> asked = read_control_request(transit.view.data);
-    if (!asked || !asked->changes_router()) {
+    if (!asked.changes_router) {
         return std::nullopt;
     }
     if (const Refused why = why_not_control(options_.control, from.arrival)) {

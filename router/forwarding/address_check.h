@@ -6,6 +6,7 @@
 // So every answer has an `inReplyTo`, and nobody takes it for a request.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -18,6 +19,13 @@
 
 namespace jetway::router {
 
+// What the checks must know about the `data` of a request to a router.
+struct RequestTraits {
+    std::string why_too_long{};
+    bool changes_router = true;
+    bool is_open_to_all = false;  // every terminal may ask this of its own router
+};
+
 class AddressCheck {
 public:
     // Why an envelope must be refused.
@@ -29,6 +37,11 @@ public:
     // Both must outlive this object.
     AddressCheck(const Options& options, const RouteTable& table)
         : options_(options), table_(table) {}
+
+    // Without this, every request to a router counts as a change.
+    void set_request_reader(std::function<RequestTraits(base::ByteView data)> read) {
+        traits_of_ = std::move(read);
+    }
 
     // For the envelope of a service. Its source must belong to its connection. A missing one is
     // added. The envelope must be parsed, and is parsed afterwards; its new body is valid until the
@@ -56,6 +69,9 @@ private:
 
     const Options& options_;
     const RouteTable& table_;
+    std::function<RequestTraits(base::ByteView)> traits_of_ = [](base::ByteView) {
+        return RequestTraits{};
+    };
     base::Bytes with_source_;  // the envelope that check_source() has added a source to
     base::Bytes with_id_;      // the envelope that the others have added an id to
     std::string why_;

@@ -5,8 +5,7 @@
 #include "envelope/cursor.h"
 #include "envelope/direct.h"
 #include "envelope/stream_request.h"
-#include "router/jobs/job_keeper.h"
-#include "router/pools/worker_pools.h"
+#include "router/calls/job_hooks.h"
 #include "router/streams/message.h"
 
 namespace jetway::router {
@@ -177,61 +176,47 @@ bool Confinement::take_awaited(std::string_view member, const envelope::RequestK
     return true;
 }
 
-// Only the workers that have got a job know its id.
-bool Confinement::is_asked(const std::string& member, const Transit& answer, JobKeeper& jobs) {
+bool Confinement::is_asked(const std::string& member, const Transit& answer, JobHooks& farm) {
     const envelope::EnvelopeView& view = answer.view;
     const envelope::RequestKey request(view.destination, view.in_reply_to.empty()
                                                              ? envelope::EnvelopeView::no_id()
                                                              : view.in_reply_to);
-    const OwnedJobs& owned = jobs.owned();
-    if (const std::optional<OutcomeTag> tag = read_outcome_tag(answer.body, view)) {
-        if (const auto job = owned.jobs().find(tag->job); job != owned.jobs().end()) {
-            const JobRequest& asked = job->second.request;
-            return request == asked.key() ||
-                   request == envelope::RequestKey(asked.source, asked.id);
-        }
-        if (jobs.gate().concluded().contains(tag->job)) {
-            return true;  // OutcomeGate confirms the repeat, and drops it
-        }
+    if (const std::optional<bool> is_outcome = farm.awaits_outcome(answer, request)) {
+        return *is_outcome;
     }
-    const JobId running = owned.find_running(request);
-    return take_awaited(member, request) ||
-           (running != 0 &&
-            owned.attempts().at(owned.jobs().at(running).attempt).machine == member);
+    return take_awaited(member, request) || farm.awaits_answer(request, member);
 }
 
 bool Confinement::allows_notice(const std::string& member, const envelope::Limits& limits,
                                 const envelope::EnvelopeView& notice) {
     const envelope::ErrorFields error = envelope::read_error(notice.error);
-    const std::string_view code = error.code;
-    if (code == JobNote::notice_code) {
+    using enum envelope::notice::Subject;
+    const envelope::notice::Subject subject = envelope::notice::subject_of(error.code);
+    if (subject == job_notes) {
         return true;  // each note needs the id of a job
     }
     const std::string_view pool =
         std::string_view(error.destination).substr(0, error.destination.find_first_of("@#"));
-    if (code == SlotNotice::grant_code || code == SlotNotice::too_far_code) {
+    if (subject == offered_slots) {
         return limits.may_offer(pool) || pool.starts_with('?');
     }
-    if (code == SlotNotice::want_code || code == SlotNotice::urge_code ||
-        code == SlotNotice::decline_code) {
+    if (subject == wanted_slots) {
         return limits.may_call(pool) || pool.starts_with('?');
     }
-    if (code == RequestNotice::cancelled_code) {
+    if (subject == cancellation) {
         return limits.may_call(pool);
     }
     // These can make this router send an error to the address for the answer.
     envelope::Cursor data(notice.data);
     std::uint32_t count = 0;
     std::string_view answer_to;
-    return (code == RequestNotice::return_code || code == RequestNotice::watch_code ||
-            code == RequestNotice::envelope_return_code || code == RequestNotice::answered_code) &&
-           data.read_array(count) && data.read_text(answer_to) &&
+    return subject == request && data.read_array(count) && data.read_text(answer_to) &&
            (take_awaited(member, {answer_to, notice.in_reply_to}) ||
             limits.may_call(envelope::split_address(answer_to).service));
 }
 
 Refused Confinement::why_not_take(const Connection& from, const Transit& transit, bool is_protected,
-                                  JobKeeper& jobs) {
+                                  JobHooks& farm) {
     using enum ConfinementCheck;
     const envelope::Limits& limits = *from.arrival.claims.limits;
     const std::string& member = from.terminal.peer_machine();
@@ -258,7 +243,7 @@ Refused Confinement::why_not_take(const Connection& from, const Transit& transit
                           : Refused(member + " is confined, so it may not ask other routers");
     }
     const bool is_allowed =
-        (view.is_answer() ? is_asked(member, transit, jobs) || !is_enforced(answer)
+        (view.is_answer() ? is_asked(member, transit, farm) || !is_enforced(answer)
                           : !is_enforced(call)) ||
         limits.may_call(service) || service.starts_with('?');
     return is_allowed ? std::nullopt

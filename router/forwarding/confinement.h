@@ -23,7 +23,7 @@
 
 namespace jetway::router {
 
-class JobKeeper;
+class JobHooks;
 
 // A test switches each of these off in turn, and expects the simulator to notice.
 enum class ConfinementCheck : std::uint8_t {
@@ -72,7 +72,7 @@ public:
     void on_sent(const Transit& transit);
     // For a parsed envelope from a confined member.
     Refused why_not_take(const Connection& from, const Transit& transit, bool is_protected,
-                         JobKeeper& jobs);
+                         JobHooks& farm);
 
     // For the next router of this machine.
     Awaited store() const;
@@ -80,7 +80,7 @@ public:
 
 private:
     bool take_awaited(std::string_view member, const envelope::RequestKey& request);
-    bool is_asked(const std::string& member, const Transit& answer, JobKeeper& jobs);
+    bool is_asked(const std::string& member, const Transit& answer, JobHooks& farm);
     bool allows_notice(const std::string& member, const envelope::Limits& limits,
                        const envelope::EnvelopeView& notice);
 

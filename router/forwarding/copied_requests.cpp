@@ -8,7 +8,6 @@ namespace jetway::router {
 
 namespace {
 
-constexpr std::string_view copied_code = "copied";
 constexpr std::uint32_t requests_of_notice_max = 256;
 constexpr std::size_t notified_machines_max = 8;
 
@@ -51,7 +50,8 @@ void CopiedRequests::tell(const MachineEntry* machine, const envelope::EnvelopeV
 }
 
 void CopiedRequests::send_notices(base::Instant now) {
-    const envelope::ErrorFields error{std::string(copied_code), {}, options_.machine, {}};
+    const envelope::ErrorFields error{
+        std::string(envelope::notice::copied), {}, options_.machine, {}};
     for (const auto& [machine, notice] : std::exchange(unsent_, {})) {
         const std::string router = envelope::make_address("router", machine);
         base::Bytes data;
@@ -64,13 +64,7 @@ void CopiedRequests::send_notices(base::Instant now) {
     }
 }
 
-bool CopiedRequests::take_notice(const envelope::EnvelopeView& view, base::Instant now) {
-    // The search spares the many notices of pools a second decoding.
-    if (base::as_text(view.error).find(copied_code) == std::string_view::npos ||
-        !view.source.starts_with("router@") ||
-        envelope::read_error(view.error).code != copied_code) {
-        return false;
-    }
+void CopiedRequests::take_notice(const envelope::EnvelopeView& view, base::Instant now) {
     envelope::Cursor data(view.data);
     std::uint32_t count = 0;
     data.read_array(count);
@@ -80,7 +74,6 @@ bool CopiedRequests::take_notice(const envelope::EnvelopeView& view, base::Insta
          count > 0 && data.read_text(answer_to) && data.read_raw(id); --count) {
         keys_.add(envelope::RequestKey(answer_to, id).hash(), original_lifetime(options_), now);
     }
-    return true;
 }
 
 std::shared_ptr<base::Bytes> CopiedRequests::corrected(const envelope::EnvelopeView& answer,

@@ -24,8 +24,7 @@ public:
     // Call it for each envelope that is taken back from a link, and then send_notices().
     void on_taken_back(Transit copy, base::Instant now);
     void send_notices(base::Instant now);
-    // Returns false if the envelope is no such notice.
-    bool take_notice(const envelope::EnvelopeView& view, base::Instant now);
+    void take_notice(const envelope::EnvelopeView& view, base::Instant now);
 
     // Returns a new body if the answer is a router's error which denies that a copied request has run.
     std::shared_ptr<base::Bytes> corrected(const envelope::EnvelopeView& answer, base::Instant now);

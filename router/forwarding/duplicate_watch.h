@@ -22,7 +22,7 @@ class DuplicateWatch {
 public:
     // Call it for each envelope to a service.
     void check(Transit& transit, const Options& options, base::Instant now) {
-        if ((transit.flags & envelope::flag::possible_duplicate) != 0) {
+        if (transit.is_possible_duplicate()) {
             marked_.add(digest_of(transit.view), original_lifetime(options), now);
         } else if (has_seen_copy(transit.view, now)) {
             transit.flags |= envelope::flag::possible_duplicate;

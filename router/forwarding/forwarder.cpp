@@ -33,7 +33,7 @@ Forwarder::Forwarder(const Options& options, ConnectionTable& connections,
       calls_(calls),
       availability_(availability),
       attachments_(attachments),
-      own_services_(options, connections, paths, calls, *this, std::move(on_request)),
+      own_services_(options, connections, paths, copies_, calls, *this, std::move(on_request)),
       destinations_(table),
       transmitter_(options.terminal, connections),
       flow_(options.terminal, connections, neighbours, paths, transmitter_, destinations_,
@@ -98,7 +98,7 @@ bool Forwarder::pass(Transit& transit, const std::optional<AddressCheck::Wrong>&
         refuser_.refuse(transit, wrong->refusal, wrong->why, now);
         if (transit.origin == Origin::service && !transit.view.in_reply_to.empty()) {
             const std::string service(envelope::split_address(transit.view.source).service);
-            if (!calls_.on_forbidden_answer(transit, wrong->why, now) &&
+            if (!calls_.farm().on_forbidden_answer(transit, wrong->why, now) &&
                 !options_.access.may_offer(service, options_.machine) &&
                 attachments_.names(transit.from).contains(service)) {
                 replace_answer(*connections_.find(transit.from), transit, now);
@@ -176,11 +176,7 @@ bool Forwarder::parse(Transit& transit, base::Instant now) {
         begin_span(calls_.tracer(), transit, &from.forwarding, options_.terminal.max_frame, sampled,
                    now);
     }
-    if (transit.job_role == JobRole::attempt) {
-        calls_.jobs().attempts().on_answer(transit, now);
-    } else if (transit.job_role == JobRole::unclaimed && calls_.jobs().answers().has_spare_room()) {
-        calls_.jobs().attempts().on_unclaimed(transit, now);
-    } else {
+    if (transit.job.role == JobRole::none || !calls_.farm().take_answer(transit, now)) {
         bind(transit, now);
     }
 }
@@ -236,7 +232,7 @@ void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, b
     transit.origin = Origin::self;
     transit.flags = flags;
     const bool tells_of_hop_limit =
-        fields.error != nullptr && fields.error->code == SlotNotice::too_far_code;
+        fields.error != nullptr && fields.error->code == envelope::notice::pool_too_far;
     transit.hops = tells_of_hop_limit ? std::uint8_t{UINT8_MAX} : options_.hop_limit;
     transit.body = *body;
     transit.owner = &body;
@@ -271,12 +267,12 @@ void Forwarder::bind(Transit& transit, base::Instant now) {
             return;
         }
     }
-    if (to.service != nullptr && to.service->http && transit.job_role == JobRole::none &&
+    if (to.service != nullptr && to.service->http && transit.job.role == JobRole::none &&
         is_query(transit.view) && machine_for_query(table(), transit.view.destination) != nullptr) {
         Decision by_http;
         by_http.outcome = Decision::Outcome::asked;
         carry_out(transit, to, by_http, now);
-    } else if (!calls_.take_for_pool(transit, to, decision, now)) {
+    } else if (!calls_.farm().take_request(transit, to, decision, now)) {
         carry_out(transit, to, decision, now);
     }
 }
@@ -320,7 +316,7 @@ void Forwarder::follow_pin(Transit& transit, Refusal otherwise, std::string_view
 void Forwarder::deliver_tagged(Transit& transit, base::Instant now) {
     Transit untagged = transit;
     untagged.is_returnable = false;
-    if (std::shared_ptr<base::Bytes> body; calls_.jobs().on_tagged(untagged, body, now)) {
+    if (std::shared_ptr<base::Bytes> body; calls_.farm().admit_tagged(untagged, body, now)) {
         deliver_here(untagged, now);
     }
 }
@@ -328,16 +324,15 @@ void Forwarder::deliver_tagged(Transit& transit, base::Instant now) {
 // Handles an envelope that is bound to this machine.
 void Forwarder::deliver_here(Transit& transit, base::Instant now) {
     if (!transit.view.in_reply_to.empty()) {
-        if (calls_.jobs().overrules(transit.view)) {
-            transit.needs_no_error = true;
-            return refuser_.refuse(transit, Refusal::link_lost, "its job is sent again", now);
+        if (calls_.farm().overrules(transit.view)) {
+            return refuser_.drop(Refusal::link_lost);
         }
         if (const auto body = copies_.empty() ? nullptr : copies_.corrected(transit.view, now)) {
             Transit corrected = transit;
             corrected.set_body(body);
             return deliver_here(corrected, now);
         }
-        calls_.jobs().on_untagged_answer(transit, now);
+        calls_.farm().on_untagged_answer(transit, now);
         calls_.on_answer(transit, now);
     }
     const Destination to = find(transit);
@@ -358,7 +353,7 @@ void Forwarder::deliver_here(Transit& transit, base::Instant now) {
     }
     if (to.address.every_instance()) {
         copy_to_instances(transit, to, decision, now);
-    } else if (!calls_.take_for_pool(transit, to, decision, now)) {
+    } else if (!calls_.farm().take_request(transit, to, decision, now)) {
         carry_out(transit, to, decision, now);
     }
 }
@@ -417,11 +412,7 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
             forward(transit, decision.link, now);
             break;
         case Decision::Outcome::router:
-            conclude_own(transit, "router",
-                         copies_.take_notice(transit.view, now)
-                             ? std::nullopt
-                             : own_services_.take_for_router(transit, now),
-                         now);
+            conclude_own(transit, "router", own_services_.take_for_router(transit, now), now);
             break;
         case Decision::Outcome::asked:
             duplicates_.check(transit, options_, now);
@@ -439,8 +430,10 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
             wait_for_route(transit, now);
             break;
         case Decision::Outcome::refused:
-            transit.met_breaker = decision.refusal == Refusal::no_instance &&
-                                  to.service != nullptr && to.service->policy->breaker.on();
+            transit.lack = decision.refusal == Refusal::no_instance && to.service != nullptr &&
+                                   to.service->policy->breaker.on()
+                               ? Lack::instance
+                               : Lack::route;
             if (!wait_for_return(transit, decision.refusal, now)) {
                 refuser_.refuse(transit, decision.refusal, decision.message, now);
             }
@@ -454,8 +447,7 @@ bool Forwarder::pass_access(Transit& transit, const Destination& to, const Decis
                             base::Instant now) {
     const Refused why = access_.check(transit, to, decision);
     if (why) {
-        transit.is_denied = true;
-        refuser_.refuse(transit, Refusal::forbidden, *why, now);
+        refuser_.deny(transit, *why, now);
         if (access_.is_from_former_provider(transit, decision)) {
             calls_.on_offer_removed(transit.view,
                                     envelope::split_address(transit.view.source).machine, now);
@@ -470,15 +462,14 @@ bool Forwarder::pass_from_confined(const Connection& from, Transit& transit, boo
     if (!parse(transit, now)) {
         return false;
     }
-    const Refused why = confinement_.why_not_take(from, transit, is_protected, calls_.jobs());
+    const Refused why = confinement_.why_not_take(from, transit, is_protected, calls_.farm());
     if (why) {
-        transit.is_denied = true;
         if (envelope::split_address(transit.view.source).machine != from.terminal.peer_machine()) {
             transit.view.source = {};
             transit.view.first_entry = 0;
         }
         transit.trust = is_protected ? Trust::tunnel : Trust::link;
-        refuser_.refuse(transit, Refusal::forbidden, *why, now);
+        refuser_.deny(transit, *why, now);
     }
     return !why;
 }
@@ -496,8 +487,7 @@ bool Forwarder::pass_to_confined(Transit& transit, base::Instant now) {
         why = std::string(transit.pin) + " is confined, so its callers need Jetway 0.4.0 or later";
     }
     if (why) {
-        transit.is_denied = true;
-        refuser_.refuse(transit, Refusal::forbidden, *why, now);
+        refuser_.deny(transit, *why, now);
     }
     return !why;
 }
@@ -521,13 +511,13 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
             return;
         }
     }
-    if (transit.is_kept && next != nullptr) {
-        if (transit.prefers_tunnel && next->machine != transit.pin) {
+    if (transit.job.is_kept() && next != nullptr) {
+        if (transit.job.carriage == Carriage::kept_for_tunnel && next->machine != transit.pin) {
             const base::Result<Neighbour*> tunnel = paths_.open_tunnel(transit.pin, now);
             next = tunnel ? *tunnel : next;
         }
         if (next->is_opening) {
-            report_carried_at_ = std::min(report_carried_at_, now + JobPeers::beat_interval);
+            report_carried_at_ = std::min(report_carried_at_, now + JobHooks::beat_interval);
         }
         if (outbox_.keeps(transit, *next, now)) {
             return;
@@ -586,9 +576,9 @@ Neighbour* Forwarder::tunnel_for(Transit& transit, base::Instant now) {
         return *tunnel;
     }
     if (parse(transit, now)) {
-        transit.is_denied = tunnel.error().code == "forbidden";
-        refuser_.refuse(transit, transit.is_denied ? Refusal::forbidden : Refusal::no_route,
-                        tunnel.error().detail, now);
+        const base::Error& why = tunnel.error();
+        why.code == "forbidden" ? refuser_.deny(transit, why.detail, now)
+                                : refuser_.refuse(transit, Refusal::no_route, why.detail, now);
     }
     return nullptr;
 }
@@ -622,7 +612,7 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
         }
         const bool has_backlog = service != nullptr && to.forwarding.backlog.is_reported &&
                                  !is_for_no_handler(transit.view);
-        const bool is_limited = has_backlog && transit.job_role == JobRole::none;  // else by slots
+        const bool is_limited = has_backlog && transit.job.role == JobRole::none;  // else by slots
         duplicates_.check(transit, options_, now);
         const envelope::Header header{
             .kind = Kind::envelope,

@@ -11,7 +11,8 @@
 // refused envelope an error envelope goes back, unless limits.errors is reached.
 // Left to others: Decider chooses the machine, and Paths the connection. FlowControl decides who must
 // hold, Transmitter queues the frames, and Refuser sends the errors. AddressCheck checks addresses,
-// and Calls matches answers with requests. The route table is only read here, and never changed.
+// Calls matches answers with requests, and JobHooks leads to the pools.
+// The route table is only read here, and never changed.
 #pragma once
 
 #include <algorithm>
@@ -74,6 +75,7 @@ public:
                    bool is_protected = false) override;
 
     OwnServices& own_services() { return own_services_; }
+    AddressCheck& addresses() { return addresses_; }
 
     // Call it when a link of any kind is dead. Envelopes that its neighbour hasn't acknowledged go
     // another way, marked as possible duplicates, or are refused with `link-lost`. If there are
@@ -133,14 +135,12 @@ public:
 
     // Envelopes that wait for a route, a held destination or a worker.
     std::size_t waiting() const {
-        return waiting_.size() + flow_.held().waiting() + calls_.pools().waiting() +
-               calls_.jobs().answers().uncounted() + calls_.jobs().gate().size() + outbox_.size();
+        return waiting_.size() + flow_.held().waiting() + calls_.farm().waiting() + outbox_.size();
     }
     // True if an envelope waits that a drain or a stop should see off.
     bool has_envelopes_under_way() const {
         return waiting_.size() + flow_.held().waiting() > 0 ||
-               discards_.next_deadline() != base::never ||
-               calls_.jobs().answers().has_one_under_way();
+               discards_.next_deadline() != base::never || calls_.farm().has_answer_under_way();
     }
     Counters& counters() { return counters_; }
     const Counters& counters() const { return counters_; }
@@ -263,6 +263,13 @@ private:
                     base::Instant now);
 
     // forwarder_waiting.cpp
+    // Counts how long an envelope was here, if `go_on` sends, delivers or refuses it.
+    template <typename GoOn>
+    void end_wait(base::Instant arrived, base::Instant now, const GoOn& go_on) {
+        const std::uint64_t done = counters_.done();
+        go_on();
+        passage_.count_waited(now - arrived, counters_.done() - done);
+    }
     bool somebody_waits(const Transit& transit, base::Instant now);
     void wait_for_route(Transit& transit, base::Instant now);
     bool wait_behind_rebound(Transit& transit, base::Instant now);
@@ -271,6 +278,7 @@ private:
                   base::Instant now) override;
     void refuse_job(Transit& job, Refusal refusal, std::string_view why,
                     base::Instant now) override;
+    void drop_job(const Transit& job, Refusal refusal, base::Instant now) override;
     Receiver choose_receiver(Transit& answer, base::Instant now) override;
     bool deliver_answer(Transit& answer, TerminalId terminal, const CanTake& can_take,
                         base::Instant now) override;

@@ -83,9 +83,7 @@ bool Forwarder::pass_on_stranded(base::Instant now) {
         };
         for (WaitingQueue::Entry& entry : waiting_.take_if(goes_there)) {
             Transit& transit = entry.ready(now);
-            const std::uint64_t done = counters_.done();
-            forward(transit, neighbour.id, now);
-            passage_.count_waited(now - transit.arrived, counters_.done() - done);
+            end_wait(transit.arrived, now, [&] { forward(transit, neighbour.id, now); });
         }
     });
     flow_.on_route_wait_shorter(waiting_.bytes(), now);
@@ -149,7 +147,7 @@ void Forwarder::send_again(const std::vector<OwnedEnvelope>& envelopes, const Ne
         Transit transit = returned_transit(envelope.frame(), now);
         if (from.kind == LinkKind::direct) {
             transit.trust = from.has_had_routes ? transit.trust : Trust::local;
-            transit.was_held = true;  // it is older than the envelopes that are held
+            transit.flow.was_held = true;  // it is older than the envelopes that are held
         } else if (from.kind == LinkKind::tunnel) {
             transit.trust = Trust::local;
             transit.is_protected = true;

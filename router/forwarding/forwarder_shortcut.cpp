@@ -16,6 +16,13 @@ constexpr std::uint8_t usual_flags =
     envelope::flag::reroutable | envelope::flag::is_protected | envelope::flag::returnable;
 static_assert(2 * shortcut_body_max <= FairQueue::large);
 
+// What is known about the access rules' verdict on an envelope, from an earlier one to its destination.
+enum class KnownVerdict : std::uint8_t {
+    none,
+    remembered,       // that one had the same addresses, and came the same way
+    open_to_clients,  // no rule is about a client, so many of them can take turns without a check
+};
+
 template <typename Id>
 Id in_turn(const std::vector<Id>& all, std::uint32_t turn) {
     return all.size() == 1 ? all.front() : all[turn % all.size()];
@@ -59,6 +66,28 @@ struct Forwarder::Way {
                : is_protected     ? 4 + std::uint64_t{from.terminal.id()}
                                   : 3;
     }
+    KnownVerdict verdict_in(const Destinations::Slot::Checked& checked,
+                            std::string_view reply_to) const {
+        if (checked.way == key() && (checked.machine == machine || !checked.is_protected) &&
+            base::is_same_text(checked.source, source) &&
+            base::is_same_text(checked.reply_to, reply_to)) {
+            return KnownVerdict::remembered;
+        }
+        return checked.is_open && !is_protected && reply_to.empty() &&
+                       source.starts_with(envelope::client_prefix)
+                   ? KnownVerdict::open_to_clients
+                   : KnownVerdict::none;
+    }
+    // AccessCheck follows a protected call at these three points.
+    bool may_begin_call(const envelope::EnvelopeView& request) const {
+        return machine != nullptr && !request.id.empty() &&
+               (is_protected || from.forwarding.has_called_protected);
+    }
+    bool brings_new_caller(const Destinations::Slot::Checked& checked) const {
+        return is_protected && taker != nullptr && taker->terminal.id() != checked.noted_at;
+    }
+    bool may_end_call() const { return taker != nullptr && taker->forwarding.has_called_protected; }
+
     Transit transit(const envelope::EnvelopeView& view) const {
         Transit made{.from = from.terminal.id(),
                      .pin = {},
@@ -138,25 +167,17 @@ inline bool Forwarder::is_admitted(const envelope::EnvelopeView& view, const Des
     if (!view.reply_to.empty() && view.id.empty() && !view.is_answer()) {
         return false;  // it gets an id
     }
-    const Destinations::Slot::Checked& checked = to.checked;
-    const bool is_checked = checked.way == way.key() &&
-                            (checked.machine == way.machine || !checked.is_protected) &&
-                            base::is_same_text(checked.source, way.source) &&
-                            base::is_same_text(checked.reply_to, view.reply_to);
-    // No rule is about a client, so many of them can take turns without a check.
-    if (is_checked || !checked.is_open || way.is_protected || !view.reply_to.empty() ||
-        !way.source.starts_with(envelope::client_prefix)) {
-        if (!is_checked && !check_addresses(with_source(view, way.source), to, Way(way))) {
-            return false;
-        }
-        way.is_protected = checked.is_protected;
+    const KnownVerdict known = way.verdict_in(to.checked, view.reply_to);
+    if (known == KnownVerdict::none &&
+        !check_addresses(with_source(view, way.source), to, Way(way))) {
+        return false;
     }
-    const bool may_be_call =
-        view.is_answer() ? way.taker != nullptr && way.taker->forwarding.has_called_protected
-                         : (way.is_protected && way.taker != nullptr &&
-                            way.taker->terminal.id() != checked.noted_at) ||
-                               (!view.id.empty() && way.machine != nullptr &&
-                                (way.is_protected || way.from.forwarding.has_called_protected));
+    if (known != KnownVerdict::open_to_clients) {
+        way.is_protected = to.checked.is_protected;
+    }
+    const bool may_be_call = view.is_answer()
+                                 ? way.may_end_call()
+                                 : way.brings_new_caller(to.checked) || way.may_begin_call(view);
     return !has_rules || !may_be_call || follow_call(with_source(view, way.source), to, Way(way));
 }
 
@@ -353,7 +374,7 @@ inline bool Forwarder::shortcut_from_view(Connection& from, const envelope::Fram
                                           const envelope::EnvelopeView& view, base::Instant now) {
     const Destinations::Slot* to = destinations_.remembered(view.destination);
     const bool is_answer = !view.in_reply_to.empty();
-    if (to == nullptr || (is_answer && !calls_.pools().empty())) {
+    if (to == nullptr || (is_answer && calls_.farm().is_busy())) {
         return false;
     }
     const bool is_from_router = from.terminal.is_router();

@@ -1,5 +1,5 @@
 // The part of Forwarder that hands envelopes to the queues where they wait, and takes them out again:
-// RouteWait, FlowControl and WorkerPools.
+// RouteWait, FlowControl and the farm.
 #include <algorithm>
 #include <iterator>
 
@@ -25,7 +25,7 @@ void Forwarder::wait_for_route(Transit& transit, base::Instant now) {
 // If the destination will probably be back soon, keeps the envelope, and returns true.
 bool Forwarder::wait_for_return(Transit& transit, Refusal refusal, base::Instant now) {
     // The outcome of a job waits here only for its own caller. A service may have other instances.
-    const bool is_outcome = transit.job_role == JobRole::outcome;
+    const bool is_outcome = transit.job.role == JobRole::outcome;
     const bool is_expected =
         (!is_outcome || transit.view.destination.starts_with(envelope::client_prefix)) &&
         waiting_.expects_destination(transit, refusal, now);
@@ -66,34 +66,33 @@ bool Forwarder::somebody_waits(const Transit& transit, base::Instant now) {
 void Forwarder::on_table_changed(base::Instant now) {
     destinations_.forget();
     flow_.on_table_changed(now);
-    calls_.pools().on_table_changed();
+    calls_.farm().on_table_changed();
     std::deque<WaitingQueue::Entry> without_route = waiting_.take_all();
     // Held envelopes are older than those, and their wait for a route begins only now.
     for (WaitingQueue::Entry& entry : flow_.held().take_unreachable()) {
         Transit& transit = entry.ready(now);
-        const std::uint64_t done = counters_.done();
-        const base::Instant arrived = std::exchange(transit.arrived, now);
         transit.expires = base::never;
-        transit.has_had_room = true;
-        if (somebody_waits(transit, now)) {
-            follow_pin(transit, Refusal::no_route, "the machine can't be reached", now);
-        }
-        passage_.count_waited(now - arrived, counters_.done() - done);
+        transit.flow.has_had_room = true;
+        end_wait(std::exchange(transit.arrived, now), now, [&] {
+            if (somebody_waits(transit, now)) {
+                follow_pin(transit, Refusal::no_route, "the machine can't be reached", now);
+            }
+        });
     }
     for (WaitingQueue::Entry& entry : without_route) {
-        entry.transit.has_had_room = true;
+        entry.transit.flow.has_had_room = true;
         Transit& transit = entry.ready(now);
-        const std::uint64_t done = counters_.done();
-        if (parse(transit, now) && somebody_waits(transit, now)) {
-            if (transit.listener != 0) {
-                copy_to_returning(transit, now);
-            } else if (transit.origin == Origin::router || transit.is_copy_for_one_machine()) {
-                from_router(transit, now);
-            } else {
-                bind(transit, now);
+        end_wait(transit.arrived, now, [&] {
+            if (parse(transit, now) && somebody_waits(transit, now)) {
+                if (transit.listener != 0) {
+                    copy_to_returning(transit, now);
+                } else if (transit.origin == Origin::router || transit.is_copy_for_one_machine()) {
+                    from_router(transit, now);
+                } else {
+                    bind(transit, now);
+                }
             }
-        }
-        passage_.count_waited(now - transit.arrived, counters_.done() - done);
+        });
     }
     flow_.on_route_wait_shorter(waiting_.bytes(), now);
 }
@@ -103,19 +102,19 @@ void Forwarder::on_deadline(base::Instant now) {
     discards_.on_deadline(now);
     for (WaitingQueue::Entry& entry : waiting_.take_expired(now)) {
         Transit& transit = entry.ready(now);
-        const std::uint64_t done = counters_.done();
-        if (transit.met_breaker) {
-            refuser_.refuse(transit, Refusal::no_instance, "no instance could take it in time",
-                            now);
-        } else if (parse(transit, now)) {
-            refuser_.refuse(
-                transit, Refusal::no_route,
-                transit.is_copy_for_one_machine()
-                    ? "a listener at " + std::string(transit.pin) + " was not back in time"
-                    : "no route was found in time",
-                now);
-        }
-        passage_.count_waited(now - transit.arrived, counters_.done() - done);
+        end_wait(transit.arrived, now, [&] {
+            if (transit.lack == Lack::instance) {
+                refuser_.refuse(transit, Refusal::no_instance, "no instance could take it in time",
+                                now);
+            } else if (parse(transit, now)) {
+                refuser_.refuse(
+                    transit, Refusal::no_route,
+                    transit.is_copy_for_one_machine()
+                        ? "a listener at " + std::string(transit.pin) + " was not back in time"
+                        : "no route was found in time",
+                    now);
+            }
+        });
     }
     flow_.on_route_wait_shorter(waiting_.bytes(), now);
 }
@@ -124,8 +123,8 @@ void Forwarder::on_deadline(base::Instant now) {
 void Forwarder::report_carried(base::Instant now) {
     report_carried_at_ = base::never;
     const auto report = [&](base::ByteView body) {
-        report_carried_at_ = now + JobPeers::beat_interval;
-        return calls_.jobs().on_carried(body, now);
+        report_carried_at_ = now + JobHooks::beat_interval;
+        return calls_.farm().on_carried(body, now);
     };
     const auto report_link = [&](const Neighbour& link) { link.fair_queue.for_each(report); };
     neighbours_.for_each(report_link);
@@ -146,8 +145,7 @@ void Forwarder::report_carried(base::Instant now) {
     });
     for (WaitingQueue::Entry& entry :
          outbox_.take_if([&](const auto& one) { return !report(*one.body); })) {
-        entry.transit.needs_no_error = true;
-        refuse_job(entry.ready(now), Refusal::link_lost, "nobody waits for it", now);
+        drop_job(entry.ready(now), Refusal::link_lost, now);
     }
 }
 
@@ -158,51 +156,53 @@ void Forwarder::flow_turn(base::Instant now) {
     if (outbox_.size() > 0) {
         outbox_.release(
             [&](Transit& transit) {
-                const std::uint64_t done = counters_.done();
-                follow_pin(transit, Refusal::no_route, "the machine can't be reached", now);
-                passage_.count_waited(now - transit.arrived, counters_.done() - done);
+                end_wait(transit.arrived, now, [&] {
+                    follow_pin(transit, Refusal::no_route, "the machine can't be reached", now);
+                });
             },
             now);
     }
     if (transmitter_.has_backlog() || !flow_.empty() || outbox_.size() > 0) {
-        report_carried_at_ = std::min(report_carried_at_, now + JobPeers::beat_interval);
+        report_carried_at_ = std::min(report_carried_at_, now + JobHooks::beat_interval);
     }
     if (flow_.empty()) {
         return;
     }
     flow_.turn(now, [this, now](Transit& transit, bool too_late) {
-        const std::uint64_t done = counters_.done();
-        if (!too_late && somebody_waits(transit, now)) {
-            follow_pin(transit, Refusal::no_route, "the machine can't be reached", now);
-        } else if (too_late && parse(transit, now)) {
-            refuser_.refuse(transit, Refusal::timeout, "its destination was held for too long",
-                            now);
-        }
-        passage_.count_waited(now - transit.arrived, counters_.done() - done);
+        end_wait(transit.arrived, now, [&] {
+            if (!too_late && somebody_waits(transit, now)) {
+                follow_pin(transit, Refusal::no_route, "the machine can't be reached", now);
+            } else if (too_late && parse(transit, now)) {
+                refuser_.refuse(transit, Refusal::timeout, "its destination was held for too long",
+                                now);
+            }
+        });
     });
 }
 
 void Forwarder::send_job(Transit& job, const MachineEntry& machine, TerminalId worker,
                          base::Instant now) {
-    const std::uint64_t done = counters_.done();
-    const Destination to = find(job);
-    Decision decision = decider(job.view, now).on_the_way(&machine, job.view.destination);
-    if (worker != 0) {
-        decision.outcome = Decision::Outcome::delivered;
-        ++connections_.find(worker)->forwarding.pool_jobs;
-        decision.terminal = worker;
-        decision.machine = job.origin == Origin::router ? nullptr : &machine;
-    }
-    job.expires = base::never;
-    job.flags &= static_cast<std::uint8_t>(~envelope::flag::reroutable);
-    carry_out(job, to, decision, now);
-    passage_.count_waited(now - job.arrived, counters_.done() - done);
+    end_wait(job.arrived, now, [&] {
+        const Destination to = find(job);
+        Decision decision = decider(job.view, now).on_the_way(&machine, job.view.destination);
+        if (worker != 0) {
+            decision.outcome = Decision::Outcome::delivered;
+            ++connections_.find(worker)->forwarding.pool_jobs;
+            decision.terminal = worker;
+            decision.machine = job.origin == Origin::router ? nullptr : &machine;
+        }
+        job.expires = base::never;
+        job.flags &= static_cast<std::uint8_t>(~envelope::flag::reroutable);
+        carry_out(job, to, decision, now);
+    });
 }
 
 void Forwarder::refuse_job(Transit& job, Refusal refusal, std::string_view why, base::Instant now) {
-    const std::uint64_t done = counters_.done();
-    refuser_.refuse(job, refusal, why, now);
-    passage_.count_waited(now - job.arrived, counters_.done() - done);
+    end_wait(job.arrived, now, [&] { refuser_.refuse(job, refusal, why, now); });
+}
+
+void Forwarder::drop_job(const Transit& job, Refusal refusal, base::Instant now) {
+    end_wait(job.arrived, now, [&] { refuser_.drop(refusal); });
 }
 
 JobOutlet::Receiver Forwarder::choose_receiver(Transit& answer, base::Instant now) {
@@ -282,7 +282,7 @@ void Forwarder::send_elsewhere(Transit& transit, std::string_view machine, base:
         const Destination to = find(transit);
         const Decider others = decider(transit.view, now).without(table().machine(machine));
         const Decision decision = others.among_machines(to, transit.view.destination, false, 0);
-        if (!calls_.take_for_pool(transit, to, decision, now)) {
+        if (!calls_.farm().take_request(transit, to, decision, now)) {
             carry_out(transit, to, decision, now);
         }
     }
@@ -290,12 +290,12 @@ void Forwarder::send_elsewhere(Transit& transit, std::string_view machine, base:
 
 void Forwarder::hand_over(const WaitingQueue::Filter& filter, base::Instant now,
                           const std::function<void(const Transit&)>& take) {
-    // JobKeeper hands over the jobs and answers that it follows.
+    // The farm hands over the jobs and answers that it follows.
     const auto is_wanted = [&](const WaitingQueue::Entry& entry) {
-        return !has_job_tag(*entry.body, entry.view()) &&
-               !calls_.jobs().owned().jobs().contains(entry.transit.job) && filter(entry);
+        return !has_job_tag(*entry.body, entry.view()) && !calls_.farm().owns(entry.transit.job) &&
+               filter(entry);
     };
-    std::deque<WaitingQueue::Entry> all = calls_.pools().take_if(is_wanted);
+    std::deque<WaitingQueue::Entry> all = calls_.farm().take_waiting(is_wanted);
     std::ranges::move(flow_.held().take_if(is_wanted), std::back_inserter(all));
     std::ranges::move(waiting_.take_if(is_wanted), std::back_inserter(all));
     for (WaitingQueue::Entry& entry : all) {

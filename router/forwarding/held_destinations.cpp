@@ -9,7 +9,6 @@
 #include "envelope/address.h"
 #include "router/forwarding/listeners.h"
 #include "router/forwarding/waiting_limit.h"
-#include "router/jobs/job_wire.h"
 
 namespace jetway::router {
 
@@ -58,7 +57,7 @@ bool HeldDestinations::has_used_its_bytes(std::string_view machine) const {
 }
 
 HeldDestinations::Keeping HeldDestinations::keep(Transit& transit, base::Instant now) {
-    if (transit.was_held || transit.redirected || transit.dry() ||
+    if (transit.flow.was_held || transit.redirected || transit.dry() ||
         held_.find(transit.pin) == held_.end()) {
         return Keeping::not_held;
     }
@@ -80,7 +79,7 @@ HeldDestinations::Keeping HeldDestinations::keep(Transit& transit, base::Instant
                                           ? std::min(options_.unacknowledged, 3 * options_.queue)
                                           : (is_paused_late ? options_.queue : 0);
     const std::size_t bytes_max =
-        transit.has_had_room
+        transit.flow.has_had_room
             ? options_.held
             : options_.queue +
                   std::max(in_flight_max, options_.large_frame_room(transit.body.size()));
@@ -100,8 +99,8 @@ HeldDestinations::Keeping HeldDestinations::keep(Transit& transit, base::Instant
 
 // It waits as if the link had just ended a hold.
 bool HeldDestinations::keep_for_link(Transit& transit, const Neighbour& link, base::Instant now) {
-    if ((!transit.has_had_room && options_.large_frame_room(transit.body.size()) == 0) ||
-        transit.is_kept || !can_be_held(transit) || has_job_tag(transit.body, transit.view)) {
+    if ((!transit.flow.has_had_room && options_.large_frame_room(transit.body.size()) == 0) ||
+        transit.job.is_kept() || !can_be_held(transit) || has_job_tag(transit.body, transit.view)) {
         return false;
     }
     const std::string_view service = envelope::split_address(transit.view.destination).service;
@@ -251,7 +250,7 @@ void HeldDestinations::release(const std::string& machine, const std::string& se
     }
     for (WaitingQueue::Entry& one : released) {
         Transit& transit = one.ready(now);
-        transit.was_held = true;
+        transit.flow.was_held = true;
         go_on(transit, too_late);
     }
     if (held.waiting.size() > 0 || (!held.ending && !too_late)) {
@@ -268,7 +267,7 @@ void HeldDestinations::release(const std::string& machine, const std::string& se
 }
 
 bool HeldDestinations::is_stalled(Transit& transit) {
-    if (!held_.contains(transit.pin) || transit.was_held || transit.parse() != nullptr) {
+    if (!held_.contains(transit.pin) || transit.flow.was_held || transit.parse() != nullptr) {
         return false;
     }
     const HeldDestination* held =

@@ -21,7 +21,7 @@ bool can_be_held(Transit& transit) {
 void HeldSenders::hold(Transit& transit, HoldReason reason, base::Instant now,
                        Tolerance tolerance) {
     const Connection* from = connections_.find(transit.from);
-    if (from == nullptr || transit.is_kept || !can_be_held(transit)) {
+    if (from == nullptr || transit.job.is_kept() || !can_be_held(transit)) {
         return;
     }
     std::string address(transit.view.destination);  // a service gets the address that it wrote

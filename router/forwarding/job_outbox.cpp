@@ -15,7 +15,7 @@ bool JobOutbox::has_room(const Transit& transit, std::string_view machine,
 }
 
 bool JobOutbox::keeps(const Transit& transit, const Neighbour& next, base::Instant now) {
-    if (transit.body.size() < FairQueue::large || transit.was_held ||
+    if (transit.body.size() < FairQueue::large || transit.flow.was_held ||
         has_room(transit, transit.pin, next)) {
         return false;
     }

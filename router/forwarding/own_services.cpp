@@ -6,10 +6,45 @@ namespace jetway::router {
 
 std::optional<OwnServices::NotTaken> OwnServices::take_for_router(const Transit& transit,
                                                                   base::Instant now) {
-    if (transit.dry() || paths_.take_notice(transit) || calls_.take_notice(transit, now)) {
+    if (transit.dry()) {
+        return std::nullopt;
+    }
+    if (!transit.view.error.empty()) {
+        take_notice(transit, now);
         return std::nullopt;
     }
     return on_request_(transit.view, transit);
+}
+
+void OwnServices::take_notice(const Transit& transit, base::Instant now) {
+    using enum envelope::notice::Subject;
+    const envelope::ErrorFields error = envelope::read_error(transit.view.error);
+    const envelope::notice::Subject subject = envelope::notice::subject_of(error.code);
+    if (subject != cancellation &&
+        envelope::split_address(transit.view.source).service != "router") {
+        return;
+    }
+    switch (subject) {
+        case cancellation:
+            return calls_.take_cancellation(transit, error.destination, now);
+        case request:
+            return calls_.take_request_notice(transit, error, now);
+        case copies:
+            return copies_.take_notice(transit.view, now);
+        case direct_link:
+            return paths_.take_notice(transit);
+        case job_notes:
+        case wanted_slots:
+        case offered_slots:
+            if (!calls_.farm().take_notice(transit, error, now)) {
+                if (Connection* link = connections_.find(transit.from)) {
+                    ++link->terminal.counters().skipped;
+                }
+            }
+            return;
+        case unknown:
+            return;
+    }
 }
 
 std::optional<OwnServices::NotTaken> OwnServices::take_for_http(Transit& transit,

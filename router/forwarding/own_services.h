@@ -1,5 +1,6 @@
 // OwnServices: takes the envelopes that the router answers itself. These go to `router`, to `echo`,
 // or to a service at an http:// address. Forwarder counts them, or refuses those that aren't taken.
+// Each notice of another router goes from here to the part that it is for.
 #pragma once
 
 #include <functional>
@@ -8,6 +9,7 @@
 #include <utility>
 
 #include "router/calls/calls.h"
+#include "router/forwarding/copied_requests.h"
 #include "router/forwarding/paths.h"
 
 namespace jetway::router {
@@ -27,11 +29,12 @@ public:
         const Transit& transit, const std::string& service, std::string_view owner)>;
 
     // The references must outlive this object.
-    OwnServices(const Options& options, const ConnectionTable& connections, Paths& paths,
-                Calls& calls, Calls::Outlet& outlet, OnRequest on_request)
+    OwnServices(const Options& options, ConnectionTable& connections, Paths& paths,
+                CopiedRequests& copies, Calls& calls, Calls::Outlet& outlet, OnRequest on_request)
         : options_(options),
           connections_(connections),
           paths_(paths),
+          copies_(copies),
           calls_(calls),
           outlet_(outlet),
           on_request_(std::move(on_request)) {}
@@ -46,9 +49,12 @@ public:
     void echo(const Transit& transit, base::Instant now);
 
 private:
+    void take_notice(const Transit& transit, base::Instant now);
+
     const Options& options_;
-    const ConnectionTable& connections_;
+    ConnectionTable& connections_;
     Paths& paths_;
+    CopiedRequests& copies_;
     Calls& calls_;
     Calls::Outlet& outlet_;
     OnRequest on_request_;

@@ -2,7 +2,6 @@
 
 #include "router/forwarding/flow_control.h"
 #include "router/links/tunnels.h"
-#include "router/pools/worker_pools.h"
 
 namespace jetway::router {
 
@@ -29,7 +28,7 @@ Neighbour* Paths::direct_link_for(Transit& transit, const FlowControl& flow, bas
         Neighbour* link = neighbours_.find(machine->direct);
         // A switch can wait for the backlog of a thin line. A grant needs no order, and its slot would be idle.
         if (link != nullptr && link->is_opening && !transit.view.error.empty() &&
-            envelope::read_error(transit.view.error).code == SlotNotice::grant_code) {
+            envelope::read_error(transit.view.error).code == envelope::notice::pool_grant) {
             return nullptr;
         }
         if (link == nullptr || !link->is_draining ||
@@ -85,17 +84,16 @@ void Paths::check_marker(Transit& transit, const Neighbour& next, const FlowCont
     }
 }
 
-bool Paths::take_notice(const Transit& transit) {
+void Paths::take_notice(const Transit& transit) {
     if (!envelope::is_direct_notice(transit.view)) {
-        return false;
+        return;
     }
     std::optional<envelope::DirectNotice> notice = envelope::read_direct_notice(transit.view.data);
     if (notice && news_.size() < direct_news_max) {
-        notice->is_doubtful = (transit.flags & envelope::flag::possible_duplicate) != 0;
+        notice->is_doubtful = transit.is_possible_duplicate();
         news_.push_back(
             {std::string(envelope::split_address(transit.view.source).machine), std::move(notice)});
     }
-    return true;
 }
 
 }  // namespace jetway::router

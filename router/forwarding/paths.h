@@ -125,8 +125,7 @@ public:
 
     // Call it before an envelope is queued for `next`, if others may wait here.
     static void check_marker(Transit& transit, const Neighbour& next, const FlowControl& flow);
-    // For an envelope to this router. Returns false if it is no notice about a direct link.
-    bool take_notice(const Transit& transit);
+    void take_notice(const Transit& transit);
     bool has_news() const { return !news_.empty(); }
     std::vector<DirectNews> take_news() { return std::exchange(news_, {}); }
 

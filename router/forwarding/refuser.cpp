@@ -37,7 +37,7 @@ bool Refuser::may_answer(const Transit& transit, base::Instant now) {
 }
 
 // Returns where the error goes, or nothing if there is to be none.
-std::string_view Refuser::error_address(const Transit& transit, Refusal refusal,
+std::string_view Refuser::error_address(const Transit& transit, Refusal refusal, Ground ground,
                                         base::Instant now) {
     const envelope::EnvelopeView& view = transit.view;
     const Connection* from = connections_.find(transit.from);
@@ -45,17 +45,17 @@ std::string_view Refuser::error_address(const Transit& transit, Refusal refusal,
     // the connection that sent it.
     const bool to_sender = refusal == Refusal::bad_envelope ||
                            refusal == Refusal::forbidden_source || refusal == Refusal::forbidden;
-    if (to_sender && transit.origin == Origin::router && !transit.is_denied) {
+    if (to_sender && transit.origin == Origin::router && ground != Ground::access_rule) {
         return {};
     }
     std::string_view to = receiver_of_errors(view);
-    if (transit.is_denied && (from == nullptr || from->terminal.is_router())) {
+    if (ground == Ground::access_rule && (from == nullptr || from->terminal.is_router())) {
         to = view.source;
     } else if (to_sender && from != nullptr) {
         to = from->address;
     }
     // A pool's whole backlog can fail at once, and each job needs its outcome.
-    const bool was_in_pool = transit.job_role == JobRole::owned && transit.arrived != now;
+    const bool was_in_pool = transit.job.role == JobRole::owned && transit.arrived != now;
     if (!view.error.empty() || !takes_errors(to) || !access_.may_answer(transit, to) ||
         !(was_in_pool || may_answer(transit, now))) {
         return {};
@@ -83,32 +83,26 @@ void Refuser::say_whether_run(const Transit& transit, envelope::ErrorFields& err
     }
 #endif
     const envelope::EnvelopeView& view = transit.view;
-    const bool has_travelled = transit.has_left || transit.trust != Trust::local;
-    if ((transit.flags & flag::possible_duplicate) != 0 ||
-        (has_travelled && (duplicates_.has_seen_copy(view, now) ||
-                           copies_.contains({receiver_of_errors(view), view.answer_id()}, now)))) {
+    if (transit.is_possible_duplicate() ||
+        (transit.has_travelled() &&
+         (duplicates_.has_seen_copy(view, now) ||
+          copies_.contains({receiver_of_errors(view), view.answer_id()}, now)))) {
         admit_copy(error);
         return;
     }
-    error.is_not_run = !has_travelled && transit.job_role <= JobRole::owned &&
-                       !has_job_tag(transit.body, view) && !transit.is_copy_for_one_machine() &&
-                       !view.is_answer() && error.code != "link-lost";
+    error.is_not_run = transit.is_unseen() && error.code != "link-lost";
 }
 
-void Refuser::refuse(Transit transit, Refusal refusal, std::string_view message,
+void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, std::string_view message,
                      base::Instant now) {
     transit.parse();
-    const bool is_job =
-        transit.job_role != JobRole::none || has_job_tag(transit.body, transit.view);
-    if (transit.needs_no_error ||
-        (is_job && calls_.jobs().absorbs(transit, refusal, message, now))) {
-        ++counters_.refused[static_cast<std::size_t>(refusal)];
-        return;
+    const bool is_job = transit.is_job();
+    if (is_job && calls_.farm().absorbs(transit, refusal, message, now)) {
+        return drop(refusal);
     }
     // If the envelope was taken back from a dead link, it may have arrived. So don't tell the
     // sender that it hasn't.
-    if ((transit.flags & flag::possible_duplicate) != 0 &&
-        says_not_arrived(refusal_code(refusal))) {
+    if (transit.is_possible_duplicate() && says_not_arrived(refusal_code(refusal))) {
         message =
             refusal == Refusal::hop_limit
                 ? "the link it was sent on died, and within the hop limit no other way leads "
@@ -138,11 +132,11 @@ void Refuser::refuse(Transit transit, Refusal refusal, std::string_view message,
                            from != nullptr ? std::string_view(from->terminal.name()) : "", message,
                            now);
     }
-    if (transit.is_denied && transit.trust == Trust::link && !view.error.empty() &&
+    if (ground == Ground::access_rule && transit.trust == Trust::link && !view.error.empty() &&
         view.destination.starts_with("router@") && may_answer(transit, now)) {
-        calls_.on_forbidden_notice(view, now);
+        calls_.farm().on_forbidden_notice(view, now);
     }
-    const std::string_view to = error_address(transit, refusal, now);
+    const std::string_view to = error_address(transit, refusal, ground, now);
     if (to.empty() && !is_job) {
         return;
     }
@@ -157,7 +151,7 @@ void Refuser::refuse(Transit transit, Refusal refusal, std::string_view message,
         .at = options_.machine,
         .destination = std::string(base::utf8_prefix(view.destination, envelope::max_address))};
     say_whether_run(transit, error, now);
-    if (is_job && (calls_.jobs().take_error(transit, to, error, now) || to.empty())) {
+    if (is_job && (calls_.farm().take_error(transit, to, error, now) || to.empty())) {
         return;
     }
     if (!is_job && to == view.reply_to && to != view.source && !is_reachable_(to, now)) {

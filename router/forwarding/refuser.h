@@ -46,7 +46,16 @@ public:
         return view.reply_to == "echo" ? view.source : view.answer_to();
     }
 
-    void refuse(Transit transit, Refusal refusal, std::string_view message, base::Instant now);
+    void refuse(const Transit& transit, Refusal refusal, std::string_view message,
+                base::Instant now) {
+        refuse(transit, refusal, Ground::other, message, now);
+    }
+    // Refuses it as `forbidden` by an access rule. The error goes to its `source`.
+    void deny(const Transit& transit, std::string_view message, base::Instant now) {
+        refuse(transit, Refusal::forbidden, Ground::access_rule, message, now);
+    }
+    // Only counts the refusal, because the envelope goes on in another way, or is a repeat.
+    void drop(Refusal refusal) { ++counters_.refused[static_cast<std::size_t>(refusal)]; }
     // Refuses a frame that isn't an ENVELOPE: sends an error envelope to the connection itself.
     // `service` is the one that it is about; empty if there are several.
     void refuse_to(Connection& connection, Refusal refusal, std::string_view message,
@@ -62,7 +71,12 @@ public:
     const RefusalRecord& record() const { return record_; }
 
 private:
-    std::string_view error_address(const Transit& transit, Refusal refusal, base::Instant now);
+    enum class Ground : std::uint8_t { access_rule, other };
+
+    void refuse(Transit transit, Refusal refusal, Ground ground, std::string_view message,
+                base::Instant now);
+    std::string_view error_address(const Transit& transit, Refusal refusal, Ground ground,
+                                   base::Instant now);
     void say_whether_run(const Transit& transit, envelope::ErrorFields& error, base::Instant now);
     void tell_sender(const Transit& hairpin, const envelope::ErrorFields& error, base::Instant now);
     bool may_answer(const Transit& transit, base::Instant now);

@@ -32,7 +32,7 @@ RouteWait::Added RouteWait::add(Transit& transit, base::Instant now) {
         return Added::too_late;
     }
     const std::size_t bytes_max =
-        options_.terminal.queue + (transit.has_had_room
+        options_.terminal.queue + (transit.flow.has_had_room
                                        ? options_.terminal.held
                                        : options_.terminal.large_frame_room(transit.body.size()));
     const std::size_t limit = with_room_for_entries(bytes_max, queue_, options_.terminal);
@@ -47,8 +47,8 @@ void RouteWait::restore(const LeftEnvelope& envelope, base::Instant now) {
     transit.arrived = now;
     transit.expires = now + Availability::restart_timeout;
     transit.is_protected = envelope.is_protected;
-    transit.job_role = envelope.job != 0 ? JobRole::owned : JobRole::none;
-    transit.job = envelope.job;
+    transit.job.role = envelope.job != 0 ? JobRole::owned : JobRole::none;
+    transit.job.id = envelope.job;
     transit.has_left = envelope.job == 0;  // the previous router may have sent it
     queue_.add(transit, SIZE_MAX, now);
 }

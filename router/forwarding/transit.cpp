@@ -8,7 +8,7 @@ namespace jetway::router {
 namespace {
 
 std::size_t cost_of(std::size_t body) {
-    return sizeof(WaitingQueue::Entry) + body;
+    return WaitingQueue::entry_overhead + body;
 }
 
 }  // namespace
@@ -31,8 +31,8 @@ bool WaitingQueue::add(const Transit& transit, std::size_t most, base::Instant n
     entry.transit.view = {};
     entry.transit.body = *entry.body;
     entry.transit.pin = {};
-    if (transit.job_role == JobRole::outcome) {  // it has passed OutcomeGate
-        entry.transit.job_role = JobRole::none;
+    if (transit.job.role == JobRole::outcome) {  // it has passed OutcomeGate
+        entry.transit.job.role = JobRole::none;
     }
     entry.transit.owner = nullptr;
     return true;

@@ -12,6 +12,7 @@
 #include "envelope/address.h"
 #include "envelope/envelope.h"
 #include "envelope/frame.h"
+#include "envelope/notice.h"
 #include "protocols/tracing/span.h"
 #include "terminal/terminal.h"
 
@@ -25,7 +26,7 @@ enum class Origin { service, router, self };
 // of a tunnel, or nobody.
 enum class Trust : std::uint8_t { local, tunnel, link };
 
-// JobKeeper handles an envelope and its refusal according to this role.
+// The farm handles an envelope and its refusal according to this role.
 enum class JobRole : std::uint8_t {
     none,
     owned,      // a job at its caller's router
@@ -33,6 +34,33 @@ enum class JobRole : std::uint8_t {
     unclaimed,  // the answer to a job that this router hasn't started
     outcome,    // an answer or an error at its receiver's router
 };
+
+enum class Carriage : std::uint8_t {
+    ordinary,
+    kept,             // the farm has a copy and limits such envelopes, so no sender must hold
+    kept_for_tunnel,  // the same, and it takes a tunnel rather than a relay's queue
+};
+
+// The farm's state of an envelope. The core acts only on `role` and `carriage`.
+struct JobMark {
+    std::uint64_t id = 0;  // the JobId for that role
+    JobRole role = JobRole::none;
+    Carriage carriage = Carriage::ordinary;
+    bool found_pool_full = false;
+
+    bool is_kept() const { return carriage != Carriage::ordinary; }
+    bool may_have_met_worker() const { return role != JobRole::none && role != JobRole::owned; }
+};
+
+// The state of an envelope under backpressure.
+struct FlowMark {
+    bool was_held = false;      // it waited for a held destination, and isn't held again
+    bool has_had_room = false;  // it only moves from one queue of this router to another
+    bool floods_link = false;   // its flow has more than its share of a link's queue
+};
+
+// What an envelope in RouteWait lacks. That decides its error if the wait is in vain.
+enum class Lack : std::uint8_t { route, instance };
 
 // The views point into the frame, which its reader owns.
 struct Transit {
@@ -44,31 +72,34 @@ struct Transit {
     base::ByteView body;
     const std::shared_ptr<base::Bytes>* owner = nullptr;
     envelope::EnvelopeView view;  // the keys of `body`, once parse() has succeeded
-    bool parsed = false;
     base::Instant arrived{};
     base::Instant expires = base::never;  // when it stops waiting for a route
-    bool was_held = false;                // it waited for a held destination, and isn't held again
-    bool has_had_room = false;            // it only moves from one queue of this router to another
-    bool redirected = false;              // a rule has sent it to another service
-    bool floods_link = false;             // its flow has more than its share of a link's queue
+    bool parsed = false;
     Trust trust = Trust::local;
-    bool is_protected = false;  // it travels only through a tunnel
+    bool is_protected = false;   // it travels only through a tunnel
     bool is_returnable = false;  // if it is protected, its first router keeps a copy
-    bool is_denied = false;     // by an access rule: the error goes to its `source`
-    bool needs_no_error = false;  // if it is refused: it goes back to its router, or is a repeat
-    bool is_kept = false;  // JobKeeper has a copy and limits such envelopes, so no sender must hold
-    bool prefers_tunnel = false;  // to a relay's queue
-    bool found_pool_full = false;
-    bool met_breaker = false;  // so it waits for another instance, and not for a route
-    bool has_left = false;     // this router has sent it to another one before
-    JobRole job_role = JobRole::none;
-    std::uint64_t job = 0;        // the JobId for that role
-    std::uint64_t listener = 0;   // the client that this copy of `service@**` waits for
-    tracing::SpanIds span{};    // of this router, until it ends
+    bool redirected = false;     // a rule has sent it to another service
+    bool has_left = false;       // this router has sent it to another one before
+    Lack lack = Lack::route;
+    FlowMark flow{};
+    JobMark job{};
+    std::uint64_t listener = 0;  // the client that this copy of `service@**` waits for
+    tracing::SpanIds span{};     // of this router, until it ends
 
     bool reroutable() const { return (flags & envelope::flag::reroutable) != 0; }
     bool traced() const { return (flags & envelope::flag::trace) != 0; }
     bool dry() const { return traced() && (flags & envelope::flag::dry) != 0; }
+    bool is_possible_duplicate() const { return (flags & envelope::flag::possible_duplicate) != 0; }
+    bool has_travelled() const { return has_left || trust != Trust::local; }
+
+    // The next two are for a parsed envelope.
+    bool is_job() const { return job.role != JobRole::none || envelope::has_job_tag(body, view); }
+    // True if no handler can have got it, or a copy of it. Only then may its error have `notRun`.
+    bool is_unseen() const {
+        return !is_possible_duplicate() && !has_travelled() && !job.may_have_met_worker() &&
+               !envelope::has_job_tag(body, view) && !is_copy_for_one_machine() &&
+               !view.is_answer();
+    }
 
     // Binding such a copy of `service@*` again would send the envelope to every machine again.
     bool is_copy_for_one_machine() const {
@@ -143,6 +174,9 @@ public:
         }
     };
     using Filter = std::function<bool(const Entry&)>;
+    // Each entry counts so many bytes besides its body. The limits don't change with its layout.
+    static constexpr std::size_t entry_overhead = 368;
+    static_assert(sizeof(Entry) <= entry_overhead);
 
     // Returns false if the queue would then hold more than `most` bytes.
     bool add(const Transit& transit, std::size_t most, base::Instant now);

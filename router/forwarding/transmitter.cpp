@@ -79,7 +79,7 @@ bool Transmitter::send_in_turn(Neighbour& to, const envelope::Header& header, Tr
                                 .pin = header.pin,
                                 .body = transit.body,
                                 .owner = transit.owner};
-    transit.floods_link = queue.push(key, frame, options_.high_mark());
+    transit.flow.floods_link = queue.push(key, frame, options_.high_mark());
     backlogged_.insert(to.id);
     return true;
 }

@@ -68,7 +68,7 @@ public:
     }
     // True if the sender of the envelope that was just queued has to hold.
     bool must_hold(const Neighbour& to, const Transit& transit) const {
-        return transit.floods_link ? congested(to) : is_backed_up(to);
+        return transit.flow.floods_link ? congested(to) : is_backed_up(to);
     }
     bool is_short(const Connection& to) const {
         return to.terminal.output().size() <= options_.low_mark();

@@ -14,7 +14,7 @@ inline std::size_t with_room_for_entries(std::size_t bytes_max, const WaitingQue
                                          const terminal::Options& options) {
     constexpr std::size_t counted_entries_max = 1024;
     const std::size_t uncounted = waiting.size() - std::min(waiting.size(), counted_entries_max);
-    return std::max(bytes_max, std::min(bytes_max + uncounted * sizeof(WaitingQueue::Entry),
+    return std::max(bytes_max, std::min(bytes_max + uncounted * WaitingQueue::entry_overhead,
                                         options.held / 4 * 3));
 }
 

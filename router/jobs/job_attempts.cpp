@@ -153,14 +153,14 @@ bool JobAttempts::admit(Transit& job, const JobTicket& ticket, base::Instant now
                                   job.is_protected),
         .asked_at = now};
     job.flags &= static_cast<std::uint8_t>(~envelope::flag::possible_duplicate);
-    job.job_role = JobRole::attempt;
-    job.job = ticket.attempt;
+    job.job.role = JobRole::attempt;
+    job.job.id = ticket.attempt;
     return true;
 }
 
 bool JobAttempts::start(Transit& job, std::shared_ptr<base::Bytes>& body,
                         const std::string& service, const Connection& worker, base::Instant now) {
-    JobAttempt* attempt = find(job.job);
+    JobAttempt* attempt = find(job.job.id);
     if (attempt == nullptr || attempt->state != JobNote::Verb::queued) {
         return false;
     }
@@ -212,9 +212,8 @@ std::optional<KeptAnswer> JobAttempts::on_refused(JobId id) {
 }
 
 void JobAttempts::drop(Transit& answer, base::Instant now) {
-    answer.job_role = JobRole::none;
-    answer.needs_no_error = true;
-    peers_.outlet().refuse_job(answer, Refusal::link_lost, "the job counts as lost", now);
+    answer.job.role = JobRole::none;
+    peers_.outlet().drop_job(answer, Refusal::link_lost, now);
 }
 
 void JobAttempts::on_all_signalled(base::Instant now) {
@@ -223,7 +222,7 @@ void JobAttempts::on_all_signalled(base::Instant now) {
 }
 
 void JobAttempts::on_answer(Transit& answer, base::Instant now) {
-    JobAttempt* attempt = find(answer.job);
+    JobAttempt* attempt = find(answer.job.id);
     if (attempt == nullptr || attempt->state != JobNote::Verb::running) {
         return drop(answer, now);
     }

@@ -9,7 +9,7 @@ namespace {
 bool is_temporary_on_the_way(const Transit& transit, Refusal refusal) {
     return refusal == Refusal::no_route || refusal == Refusal::no_instance ||
            refusal == Refusal::link_lost || refusal == Refusal::overloaded ||
-           refusal == Refusal::timeout || (transit.flags & envelope::flag::possible_duplicate) != 0;
+           refusal == Refusal::timeout || transit.is_possible_duplicate();
 }
 
 std::string source_machine_of(const envelope::EnvelopeView& view) {
@@ -56,8 +56,7 @@ bool JobKeeper::on_tagged(Transit& transit, std::shared_ptr<base::Bytes>& body, 
     } else if (attempts_.admit(transit, *ticket, now)) {
         return true;
     } else {
-        transit.needs_no_error = true;
-        peers_.outlet().refuse_job(transit, Refusal::link_lost, "the job has come before", now);
+        peers_.outlet().drop_job(transit, Refusal::link_lost, now);
     }
     return false;
 }
@@ -159,14 +158,14 @@ void JobKeeper::on_timed_out(const envelope::RequestKey& request) {
 
 bool JobKeeper::absorbs(const Transit& transit, Refusal refusal, std::string_view why,
                         base::Instant now) {
-    if (transit.job_role == JobRole::outcome) {
+    if (transit.job.role == JobRole::outcome) {
         return gate_.on_refused(transit, refusal, why, now);
     }
-    if (transit.job_role == JobRole::attempt) {
+    if (transit.job.role == JobRole::attempt) {
         if (refusal == Refusal::no_instance) {
-            attempts_.on_returned(transit.job, now);
+            attempts_.on_returned(transit.job.id, now);
         }
-        return refusal == Refusal::no_instance || !attempts_.all().contains(transit.job);
+        return refusal == Refusal::no_instance || !attempts_.all().contains(transit.job.id);
     }
     const JobPeer sender{source_machine_of(transit.view)};
     const bool is_temporary = is_temporary_on_the_way(transit, refusal);
@@ -200,11 +199,11 @@ bool JobKeeper::take_error(const Transit& transit, std::string_view to,
     std::optional<KeptAnswer> outcome;
     base::ByteView id = transit.view.id;
     bool is_followed = true;  // another outcome could compete with the error
-    if (transit.job_role == JobRole::attempt) {
-        outcome = attempts_.on_refused(transit.job);
-        id = outcome ? base::ByteView(attempts_.all().at(transit.job).request.id) : id;
-    } else if (transit.job_role == JobRole::owned || ticket) {
-        const JobId job = ticket ? ticket->job : transit.job;
+    if (transit.job.role == JobRole::attempt) {
+        outcome = attempts_.on_refused(transit.job.id);
+        id = outcome ? base::ByteView(attempts_.all().at(transit.job.id).request.id) : id;
+    } else if (transit.job.role == JobRole::owned || ticket) {
+        const JobId job = ticket ? ticket->job : transit.job.id;
         is_followed = owned_.jobs().contains(job);
         outcome = {
             .tag = {job, peers_.new_id(), source_machine_of(transit.view)},
@@ -217,7 +216,7 @@ bool JobKeeper::take_error(const Transit& transit, std::string_view to,
         return false;
     }
     if (to.empty()) {
-        attempts_.on_ended(transit.job, {}, now);
+        attempts_.on_ended(transit.job.id, {}, now);
         return false;
     }
     if (to != transit.view.answer_to()) {  // its sender hears that it is forbidden

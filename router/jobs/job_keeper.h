@@ -5,6 +5,19 @@
 //             ◄─ states ───────  KeptAnswers ── answer ────► OutcomeGate
 //             ◄───────────────────────────────◄─ receipts ──
 //
+// The caller's router owns a job, and sends one *attempt* at a time:
+//
+//              grant            arrives        slot           answer           receipt
+//   waiting ──────► in transit ──────► queued ──────► running ──────► finished ──────► delivered
+//    ▲   ▲              │                │              │                │
+//    │   └── returned ◄─┴────────────────┘              │                └─► undeliverable ─► error
+//    │       (it has not begun)                         ▼
+//    └────────────── if `reruns` are left ──────────── lost ──► otherwise an error
+//
+// If the worker's router falls silent in any state, the attempt is *presumed lost*. It goes on if that
+// router returns before the job has run again. A worker can outlive its router. Its job is then
+// *unclaimed*, until the owner describes it to the next router.
+//
 // This class passes envelopes, refusals and notes to these parts, and keeps their time.
 // Left to WorkerPools: the jobs that wait for a slot.
 #pragma once

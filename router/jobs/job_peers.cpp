@@ -59,16 +59,6 @@ bool JobPeers::protects(std::initializer_list<std::string_view> addresses) const
     });
 }
 
-bool JobPeers::has_heard_of(std::string_view address) const {
-    const auto [service, machine] = envelope::split_address(address);
-    if (envelope::reserved_name(service)) {
-        return availability_.machines().state_of(machine) != Reachability::State::unknown;
-    }
-    return table_.service(service) != nullptr || table_.has_forgotten(service) ||
-           table_.declared_policy(service) != nullptr ||
-           availability_.machines().departed().contains(service);
-}
-
 bool JobPeers::is_cut_off_from(std::string_view address) const {
     const envelope::Address to = envelope::split_address(address);
     const ServiceEntry* service = to.machine.empty() ? table_.service(to.service) : nullptr;
@@ -82,10 +72,10 @@ bool JobPeers::is_cut_off_from(std::string_view address) const {
 // direct links have the certificates for it.
 Transfer JobPeers::begin_transfer(Transit& transit, const MachineEntry& to, std::size_t bytes,
                                   std::uint32_t earlier_tries, base::Instant now) const {
-    transit.is_kept = true;
-    transit.prefers_tunnel = transit.body.size() > tunnel_bytes_min && earlier_tries % 3 != 2 &&
-                             options_.direct_links && to.catalog != nullptr && to.catalog->direct &&
-                             to.catalog->transfers;
+    const bool prefers_tunnel = transit.body.size() > tunnel_bytes_min && earlier_tries % 3 != 2 &&
+                                options_.direct_links && to.catalog != nullptr &&
+                                to.catalog->direct && to.catalog->transfers;
+    transit.job.carriage = prefers_tunnel ? Carriage::kept_for_tunnel : Carriage::kept;
     if (to.hops <= 1 || to.direct != 0 || transit.is_protected || bytes < FairQueue::large ||
         !table_.has_silent_relay()) {
         return {};
@@ -111,7 +101,7 @@ void JobPeers::post(const JobPeer& to, JobNote note, base::Instant now) {
 
 void JobPeers::flush(base::Instant now) {
     flush_at_ = base::never;
-    const envelope::ErrorFields notice{std::string(JobNote::notice_code), {}, {}, {}};
+    const envelope::ErrorFields notice{std::string(envelope::notice::pool_jobs), {}, {}, {}};
     for (const auto& [peer, batches] : std::exchange(batches_, {})) {
         const std::string router = envelope::make_address("router", peer.machine);
         for (std::size_t i = 0; i < batches.size() && is_reachable(peer.machine); ++i) {

@@ -9,46 +9,13 @@
 #include <string>
 #include <vector>
 
+#include "router/calls/job_hooks.h"
 #include "router/connections/counters.h"
-#include "router/forwarding/flow_control.h"
-#include "router/forwarding/transit.h"
 #include "router/jobs/job_wire.h"
 #include "router/jobs/transfer.h"
 #include "router/table/availability.h"
 
 namespace jetway::router {
-
-// Sends jobs, outcomes and notices. Forwarder implements it.
-class JobOutlet {
-public:
-    struct Receiver {
-        const MachineEntry* machine = nullptr;
-        TerminalId terminal = 0;  // if the machine is this one
-    };
-
-    enum class Path : std::uint8_t { ready, opening, failed };
-    using CanTake = std::function<bool(const Connection& client, const ServiceEntry* service)>;
-
-    virtual ~JobOutlet() = default;
-    virtual void originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now,
-                           bool is_protected) = 0;
-    // `worker` is 0 unless `machine` is this one.
-    virtual void send_job(Transit& job, const MachineEntry& machine, TerminalId worker,
-                          base::Instant now) = 0;
-    virtual void refuse_job(Transit& job, Refusal refusal, std::string_view why,
-                            base::Instant now) = 0;
-    // Chooses an instance by the policy of the answer's destination.
-    virtual Receiver choose_receiver(Transit& answer, base::Instant now) = 0;
-    // Gives an answer to a client of this machine, preferably to `terminal`. Returns false, and
-    // does nothing, if no suitable client can take it now.
-    virtual bool deliver_answer(Transit& answer, TerminalId terminal, const CanTake& can_take,
-                                base::Instant now) = 0;
-    // Opens a tunnel if protected jobs need one.
-    virtual Path protected_path_to(const MachineEntry& machine, base::Instant now) = 0;
-    // Sends WORK to a client with a session, unless it still has to answer one.
-    virtual void ask_for_work(TerminalId client, base::Instant now) = 0;
-    virtual FlowControl& flow() = 0;
-};
 
 struct JobPeer {
     std::string machine;
@@ -62,7 +29,7 @@ struct JobPeer {
 
 class JobPeers {
 public:
-    static constexpr base::Duration beat_interval = std::chrono::seconds(1);
+    static constexpr base::Duration beat_interval = JobHooks::beat_interval;
     // The router polls a client's queue, because it gets no event when that has room again.
     static constexpr base::Duration room_check_interval = std::chrono::milliseconds(5);
 
@@ -92,8 +59,6 @@ public:
 
     // True if an access rule names the service of one of these addresses.
     bool protects(std::initializer_list<std::string_view> addresses) const;
-    // True if a machine lists the service of this address, or did so lately.
-    bool has_heard_of(std::string_view address) const;
     // True if an outage hides all machines that could take an envelope to this address.
     bool is_cut_off_from(std::string_view address) const;
     base::Duration loss_timeout(const services::Policy* policy) const {

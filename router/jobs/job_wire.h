@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "envelope/envelope.h"
+#include "envelope/notice.h"
 #include "envelope/request_key.h"
 
 namespace jetway::router {
@@ -59,7 +60,6 @@ struct JobRequest {
 };
 
 struct JobNote {
-    static constexpr std::string_view notice_code = "pool-jobs";
     // The text of a query that asks for an answer, and not for an attempt at a service.
     static constexpr std::string_view answer_query = "@";
     // The numbers are part of the wire.
@@ -106,11 +106,9 @@ struct JobNote {
 inline constexpr std::size_t job_tag_bytes_max = 512;
 // The owner keeps a job until it hears that the job runs. For a small one, the next beat will do.
 inline constexpr std::size_t large_job_bytes = 4'096;
-inline constexpr std::string_view job_tag_key = "\xaajetway:job";  // as msgpack
+using envelope::has_job_tag;
+using envelope::job_tag_key;
 
-inline bool has_job_tag(base::ByteView body, const envelope::EnvelopeView& view) {
-    return base::as_text(body.subspan(view.first_entry)).starts_with(job_tag_key);
-}
 // In all of these, `view` must have been read from `body`.
 std::optional<JobTicket> read_ticket(base::ByteView body, const envelope::EnvelopeView& view);
 std::optional<OutcomeTag> read_outcome_tag(base::ByteView body, const envelope::EnvelopeView& view);

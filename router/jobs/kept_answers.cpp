@@ -85,8 +85,7 @@ std::optional<KeptAnswer> KeptAnswers::take(JobId id) {
 void KeptAnswers::drop(JobId id, base::Instant now) {
     if (const std::optional<KeptAnswer> answer = take(id); answer && !answer->is_counted) {
         Transit transit = transit_of(*answer, now);
-        transit.needs_no_error = true;
-        peers_.outlet().refuse_job(transit, Refusal::link_lost, "nobody waits for it", now);
+        peers_.outlet().drop_job(transit, Refusal::link_lost, now);
     }
 }
 
@@ -123,7 +122,7 @@ Transit KeptAnswers::transit_of(const KeptAnswer& answer, base::Instant now) {
 void KeptAnswers::advance(KeptAnswer& answer, base::Instant now) {
     Transit transit = transit_of(answer, now);
     answer.has_known_receiver =
-        answer.has_known_receiver || peers_.has_heard_of(transit.view.destination);
+        answer.has_known_receiver || peers_.availability().has_heard_of(transit.view.destination);
     if (!has_receiver(answer, transit, now) || !is_released(answer, transit, now)) {
         return;
     }
@@ -235,7 +234,7 @@ void KeptAnswers::send(KeptAnswer& answer, Transit& transit, base::Instant now) 
     answer.may_have_arrived = true;
     answer.span = {};
     if (machine.self) {
-        transit.is_kept = true;
+        transit.job.carriage = Carriage::kept;
         return gate_.deliver(transit, answer.tag, std::exchange(answer.terminal, 0), now);
     }
     std::shared_ptr<base::Bytes> tagged;

@@ -18,7 +18,7 @@ std::string_view receiver_of(const Transit& outcome) {
 }
 
 std::size_t parked_size_of(const Transit& outcome) {
-    return sizeof(WaitingQueue::Entry) + outcome.body.size();
+    return WaitingQueue::entry_overhead + outcome.body.size();
 }
 
 }  // namespace
@@ -44,10 +44,9 @@ bool OutcomeGate::pass(Transit& outcome, const OutcomeTag& tag, TerminalId termi
     const JobPeer sender = sender_of(outcome);
     reply_ = {JobNote::Verb::received, tag.answer};
     if (concluded_.contains(tag.job)) {
-        outcome.needs_no_error = true;
-        peers_.outlet().refuse_job(outcome, Refusal::link_lost, "the job has an outcome", now);
+        peers_.outlet().drop_job(outcome, Refusal::link_lost, now);
     } else {
-        outcome.job_role = JobRole::outcome;
+        outcome.job.role = JobRole::outcome;
         if (!peers_.outlet().deliver_answer(outcome, terminal, std::cref(can_take), now)) {
             return false;
         }
@@ -68,9 +67,7 @@ void OutcomeGate::park(Transit& outcome, const OutcomeTag& tag, base::Instant no
         peers_.post(sender_of(outcome),
                     {is_repeated ? JobNote::Verb::parked : JobNote::Verb::refused, tag.answer},
                     now);
-        outcome.needs_no_error = true;
-        return peers_.outlet().refuse_job(outcome, Refusal::overloaded, "its receiver is busy",
-                                          now);
+        return peers_.outlet().drop_job(outcome, Refusal::overloaded, now);
     }
     parked_ids_.insert(tag.answer);
     line.outcomes.push_back({WaitingQueue::Entry::sharing(outcome, now), tag});

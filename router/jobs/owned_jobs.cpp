@@ -110,7 +110,7 @@ bool OwnedJobs::has_room(const ServiceEntry* pool) const {
 JobTicket OwnedJobs::begin(const WaitingQueue::Entry& entry, const ServiceEntry& service,
                            const MachineEntry& machine, GrantNumber grant, base::Instant now) {
     const Transit& transit = entry.transit;
-    OwnedJob& job = jobs_[transit.job];
+    OwnedJob& job = jobs_[transit.job.id];
     job.request = JobRequest::of(transit.view, service.name, transit.is_protected);
     job.attempt = peers_.new_id();
     job.reruns = job.request.is_streamed ? 0 : service.policy->reruns;
@@ -124,12 +124,12 @@ JobTicket OwnedJobs::begin(const WaitingQueue::Entry& entry, const ServiceEntry&
     job.sent_at = now;
     job.wait_left = transit.expires - now;
     bytes_.add(job.request.service, body_size_of(job));
-    by_request_.emplace(job.request.key().hash(), transit.job);
+    by_request_.emplace(job.request.key().hash(), transit.job.id);
 
     const ServiceEntry* receivers = peers_.table().service(job.request.answer_to);
     const std::uint64_t incarnation = peers_.options().incarnation;
     JobTicket ticket{
-        .job = transit.job,
+        .job = transit.job.id,
         .attempt = job.attempt,
         .number = job.lost_workers.size() + 1,
         .owner_incarnation = incarnation,
@@ -138,7 +138,7 @@ JobTicket OwnedJobs::begin(const WaitingQueue::Entry& entry, const ServiceEntry&
             static_cast<std::uint64_t>(base::to_microseconds(job.loss_timeout) / 1'000),
         .has_reruns = job.reruns > 0,
         .has_known_receiver =
-            !job.request.is_hairpin() || peers_.has_heard_of(job.request.answer_to),
+            !job.request.is_hairpin() || peers_.availability().has_heard_of(job.request.answer_to),
         .has_several_receivers = receivers != nullptr && receivers->is_on_several_machines(),
         .receiver = job.receiver,
         .is_open = !transit.is_protected,
@@ -566,8 +566,8 @@ OwnedJobs::Changes OwnedJobs::take_changes(base::Instant now) {
         transit.body = *job.body;
         transit.arrived = job.arrived;
         transit.is_protected = job.request.is_protected;
-        transit.job_role = JobRole::owned;
-        transit.job = id;
+        transit.job.role = JobRole::owned;
+        transit.job.id = id;
         entry.ready(now);
         // The time at a worker counts against the caller's timeout, but is no time in the queue.
         job.wait_left -= transit.view.timeout_at != 0 ? now - job.sent_at : base::Duration{};

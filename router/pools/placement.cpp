@@ -69,7 +69,7 @@ std::optional<std::size_t> choose_job(const WaitingQueue& queue, const MachineEn
             std::ranges::any_of(workers.machines(), can_answer)) {
             continue;
         }
-        const auto known = owned.jobs().find(queue.entries()[i].transit.job);
+        const auto known = owned.jobs().find(queue.entries()[i].transit.job.id);
         if (known == owned.jobs().end()) {
             return i;
         }

@@ -24,27 +24,6 @@ std::size_t ejections_allowed(const ServiceEntry& service, const RouteTable& tab
 
 }  // namespace
 
-const services::Policy* pool_policy(const RouteTable& table, const Reachability& machines,
-                                    std::string_view name) {
-    const ServiceEntry* service = table.service(name);
-    const services::Policy* policy =
-        service != nullptr ? service->policy.get() : table.declared_policy(name);
-    const bool has_left =
-        service == nullptr
-            ? policy == nullptr
-            : service->policy_revision == 0 && std::ranges::none_of(service->offers, &Offer::up);
-    const auto& all = machines.departed();
-    if (const auto found = has_left ? all.find(name) : all.end(); found != all.end()) {
-        const Reachability::Departed& departed = found->second;
-        if (departed.service != name) {
-            return pool_policy(table, machines, departed.service);
-        }
-        policy =
-            table.accepts_policy_of(departed.pool_machine, name) ? departed.pool.get() : policy;
-    }
-    return policy != nullptr && policy->kind == services::Policy::Kind::pool ? policy : nullptr;
-}
-
 PoolKey PoolKey::of(const Destination& to, std::string_view source) {
     const std::string_view named = envelope::capability_of(to.address.service);
     const bool is_by_capability =

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "router/table/reachability.h"
+#include "router/table/availability.h"
 #include "router/table/route_table.h"
 
 namespace jetway::router {
@@ -27,11 +27,6 @@ struct PoolKey {
     // Routers without `jobs` in their catalog understand only such keys.
     bool is_plain() const { return machine.empty() && version == 0 && capability == 0; }
 };
-
-// The policy of a pool, also if no machine lists it any more, or nullptr for any other service.
-// `name` is a service or `?capability`.
-const services::Policy* pool_policy(const RouteTable& table, const Reachability& machines,
-                                    std::string_view name);
 
 // It is valid until the route table changes.
 class PoolWorkers {

@@ -70,7 +70,7 @@ bool RunningJobs::begin(const Transit& job, const ServiceEntry& service,
         const std::string_view caller = envelope::split_address(view.source).machine;
         // A streamed call notices by itself that its caller is gone.
         const bool needs_caller = view.answer_to() == view.source && view.stream.empty() &&
-                                  job.job_role != JobRole::attempt;
+                                  job.job.role != JobRole::attempt;
         far_end = needs_caller && caller != options_.machine ? table_.machine(caller) : nullptr;
     }
     const bool has_deadline = view.timeout_at != 0 && view.stream.empty();
@@ -85,7 +85,7 @@ bool RunningJobs::begin(const Transit& job, const ServiceEntry& service,
         .is_protected = job.is_protected || options_.access.protects(service.name),
         .expires = expiry_of(has_deadline ? std::optional(view.timeout_ms) : std::nullopt, now),
         .began = now,
-        .attempt = job.job_role == JobRole::attempt ? job.job : 0};
+        .attempt = job.job.role == JobRole::attempt ? job.job.id : 0};
     if (worker != nullptr) {
         set_worker(running, *connections_.find(worker->here));
         running.version = worker->version;
@@ -123,21 +123,21 @@ bool RunningJobs::on_answer(Transit& answer, base::Instant now) {
             records_.on_failure({job->worker, job->service}, false, now);
         } else if ((!code.empty() || job->is_query) && is_at_server(table_, *job)) {
             records_.on_server_error({job->worker, job->service},
-                                     code.empty() ? "http-unjudged" : code, now);
+                                     code.empty() ? WorkerRecords::unjudged_code : code, now);
         } else if (code != "cancelled") {
             records_.on_success({job->worker, job->service}, now);
         }
     }
     if (job && job->attempt != 0) {
-        answer.job_role = JobRole::attempt;
-        answer.job = job->attempt;
+        answer.job.role = JobRole::attempt;
+        answer.job.id = job->attempt;
     } else if (job ? job->is_unclaimed : may_be_unclaimed(answer)) {
         const std::string_view name =
             job ? job->service : envelope::split_address(view.source).service;
         const bool has_handover = restore_deadline_ != base::never || has_settled_callers_;
-        if (pool_policy(table_, availability_.machines(), name) != nullptr ||
+        if (availability_.pool_policy(name) != nullptr ||
             (!has_handover && may_lack_policy(table_, name, view.destination))) {
-            answer.job_role = JobRole::unclaimed;
+            answer.job.role = JobRole::unclaimed;
         }
     }
     return job.has_value();

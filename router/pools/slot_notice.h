@@ -10,12 +10,6 @@
 namespace jetway::router {
 
 struct SlotNotice {
-    static constexpr std::string_view want_code = "pool-want";
-    static constexpr std::string_view urge_code = "pool-urge";
-    static constexpr std::string_view grant_code = "pool-grant";
-    static constexpr std::string_view decline_code = "pool-decline";
-    static constexpr std::string_view too_far_code = "pool-too-far";  // ignores the hop limit
-
     std::string_view code;
     std::string_view machine;  // the other one
     std::string_view pool;     // the text of a PoolKey

@@ -31,8 +31,7 @@ UnownedJobs::FarEnd UnownedJobs::far_end_of(const PoolJob& job, base::Instant no
     }
     Waiter waiter{Waiter::Kind::unowned_job, job.began};
     if (job.job_id != 0) {  // an outage may hide the next router
-        waiter.timeout =
-            availability_.loss_timeout(pool_policy(table_, availability_.machines(), job.service));
+        waiter.timeout = availability_.loss_timeout(availability_.pool_policy(job.service));
     }
     const base::Instant expected = availability_.of({{}, job.far_end}, waiter, now).until;
     if (expected <= now) {

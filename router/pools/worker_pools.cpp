@@ -57,19 +57,6 @@ std::size_t announced_jobs(const WaitingQueue& queue) {
 
 }  // namespace
 
-RequestNotice RequestNotice::returning(std::string_view code, const Transit& transit,
-                                       std::string_view service) {
-    const envelope::EnvelopeView& view = transit.view;
-    return {.code = code,
-            .job = {.answer_to = std::string(view.answer_to()),
-                    .id = {view.answer_id().begin(), view.answer_id().end()},
-                    .service = std::string(service),
-                    .machine = std::string(envelope::split_address(view.source).machine),
-                    .is_protected = transit.is_protected},
-            .number = SentCopies::fingerprint_of(view),
-            .is_duplicate = (transit.flags & envelope::flag::possible_duplicate) != 0};
-}
-
 WorkerPools::Pool& WorkerPools::pool_of(const PoolKey& key, std::string_view opened_by) {
     has_news_ = true;
     const auto [found, is_new] = pools_.try_emplace(key.text());
@@ -166,12 +153,13 @@ void WorkerPools::add(Transit& job, const PoolKey& key, bool is_bound_here, base
         wait = std::min(wait, policy->timeout);
     }
     // Such a job ends as it would in a held library. That error must come before the caller's own timeout.
-    job.found_pool_full = !is_bound_here && pool.hold.is_on() && job.view.timeout_at != 0;
-    job.expires = now + wait -
-                  (job.found_pool_full ? std::min(wait / 10, early_refusal_max) : base::Duration{});
+    job.job.found_pool_full = !is_bound_here && pool.hold.is_on() && job.view.timeout_at != 0;
+    job.expires =
+        now + wait -
+        (job.job.found_pool_full ? std::min(wait / 10, early_refusal_max) : base::Duration{});
     const bool has_grant =
-        is_bound_here &&
-        grants_.take(envelope::split_address(job.view.source).machine, grant_of(job), key, job.job);
+        is_bound_here && grants_.take(envelope::split_address(job.view.source).machine,
+                                      grant_of(job), key, job.job.id);
     WaitingQueue& queue = has_grant ? pool.arrived : is_bound_here ? pool.bound : pool.unbound;
     if (!has_grant && policy != nullptr && policy->breaker.pending > 0 &&
         queue.size() >= policy->breaker.pending) {
@@ -209,15 +197,15 @@ void WorkerPools::queue_again(WaitingQueue::Entry job) {
 }
 
 bool WorkerPools::on_returned(const RequestNotice& notice, bool is_from_tunnel) {
-    std::optional<WaitingQueue::Entry> job = unowned_.copies().take(
-        {notice.job.machine, notice.job.key(), notice.number, {}, is_from_tunnel});
+    std::optional<WaitingQueue::Entry> job =
+        unowned_.copies().take({notice.machine, notice.key(), notice.number, {}, is_from_tunnel});
     if (!job || is_stopped_) {
         return false;
     }
-    running_.withdraw(notice.job.key(), 0);
+    running_.withdraw(notice.key(), 0);
     job->transit.flags |= notice.is_duplicate ? envelope::flag::possible_duplicate : 0;
-    job->transit.job_role = JobRole::owned;
-    job->transit.job = keeper_.peers().new_id();
+    job->transit.job.role = JobRole::owned;
+    job->transit.job.id = keeper_.peers().new_id();
     ++waiting_;
     queue_again(std::move(*job));
     return true;
@@ -260,16 +248,16 @@ std::optional<JobTicket> WorkerPools::own(WaitingQueue::Entry& job, const PoolWo
                                           const MachineEntry& machine, GrantNumber grant,
                                           base::Instant now) {
     Transit& transit = job.transit;
-    if (transit.job_role != JobRole::owned) {
+    if (transit.job.role != JobRole::owned) {
         return std::nullopt;
     }
     OwnedJobs& owned = keeper_.owned();
-    const auto before = owned.jobs().find(transit.job);
+    const auto before = owned.jobs().find(transit.job.id);
     const bool has_run = before != owned.jobs().end() && !before->second.lost_workers.empty();
     if (!machine.owns_jobs() || !(workers.is_pool() || has_run) ||
         transit.body.size() + job_tag_bytes_max > options_.terminal.max_frame) {
         transit.flags |= has_run ? envelope::flag::possible_duplicate : 0;
-        owned.end(transit.job, now);
+        owned.end(transit.job.id, now);
         return std::nullopt;
     }
     const envelope::EnvelopeView& view = transit.view;
@@ -290,12 +278,12 @@ void WorkerPools::send(WaitingQueue::Entry entry, const PoolWorkers& workers,
         if (ticket && !keeper_.attempts().admit(job, *ticket, now)) {
             return outlet_.refuse_job(job, Refusal::overloaded, "too many jobs are running", now);
         }
-        job.is_kept = true;
+        job.job.carriage = Carriage::kept;
         running_.records().on_start({worker->here, workers.service()->name},
                                     is_on_trial(workers, *worker), now);
         return start(job, *workers.service(), *worker, now);
     }
-    job.job_role = JobRole::none;
+    job.job.role = JobRole::none;
     if (ticket) {
         const auto tagged = std::make_shared<base::Bytes>(with_tag(job.body, job.view, *ticket));
         job.set_body(tagged);
@@ -315,11 +303,11 @@ void WorkerPools::start(Transit& job, const ServiceEntry& service, const Offer& 
                         base::Instant now) {
     const Connection& taker = *connections_.find(worker.here);
     std::shared_ptr<base::Bytes> body;
-    if (job.job_role == JobRole::attempt
+    if (job.job.role == JobRole::attempt
             ? !keeper_.attempts().start(job, body, service.name, taker, now)
             : job.origin == Origin::router && !unowned_.begin(job, now)) {
-        job.needs_no_error = has_news_ = true;
-        return outlet_.refuse_job(job, Refusal::link_lost, "the job has begun before", now);
+        has_news_ = true;
+        return outlet_.drop_job(job, Refusal::link_lost, now);  // it has begun before
     }
     if (!running_.begin(job, service, table().self(), &worker, now)) {
         return outlet_.refuse_job(job, Refusal::overloaded, "too many jobs are running", now);
@@ -348,17 +336,20 @@ void WorkerPools::return_all(Entries jobs, const std::string& name, base::Instan
         Transit& job = entry.ready(now);
         const envelope::EnvelopeView& view = job.view;
         const MachineEntry* sender = table().machine(envelope::split_address(view.source).machine);
-        job.needs_no_error = job.job_role != JobRole::attempt && sender != nullptr &&
-                             !sender->self && sender->knows_jobs() && !job.reroutable() &&
-                             now < job.arrived + SentCopies::lifetime / 2;
-        if (job.needs_no_error) {
+        const bool goes_back = job.job.role != JobRole::attempt && sender != nullptr &&
+                               !sender->self && sender->knows_jobs() && !job.reroutable() &&
+                               now < job.arrived + SentCopies::lifetime / 2;
+        if (goes_back) {
             actions_.send_notice(
-                RequestNotice::returning(RequestNotice::return_code, job,
+                RequestNotice::returning(envelope::notice::pool_return, job,
                                          service != nullptr ? service->name : name),
                 now);
+            outlet_.drop_job(job, Refusal::no_instance, now);
+        } else {
+            outlet_.refuse_job(job, Refusal::no_instance,
+                               "the workers of that machine have ended; the job has not started",
+                               now);
         }
-        outlet_.refuse_job(job, Refusal::no_instance,
-                           "the workers of that machine have ended; the job has not started", now);
     }
 }
 
@@ -493,10 +484,9 @@ void WorkerPools::follow_keeper(base::Instant now) {
     OwnedJobs::Changes changes = keeper_.owned().take_changes(now);
     if (!changes.withdrawn.empty()) {
         for (WaitingQueue::Entry& job : take_if([&changes](const WaitingQueue::Entry& entry) {
-                 return changes.withdrawn.contains(entry.transit.job);
+                 return changes.withdrawn.contains(entry.transit.job.id);
              })) {
-            job.transit.needs_no_error = true;
-            outlet_.refuse_job(job.ready(now), Refusal::link_lost, "its worker is back", now);
+            outlet_.drop_job(job.ready(now), Refusal::link_lost, now);  // its worker is back
         }
     }
     for (WaitingQueue::Entry& job : changes.requeued) {
@@ -544,7 +534,7 @@ void WorkerPools::dispatch(base::Instant now) {
         for (WaitingQueue* queue : {&pool->unbound, &pool->bound}) {
             if (now >= queue->next_expiry()) {
                 refuse_all(queue->take_if([now](const WaitingQueue::Entry& job) {
-                    return job.transit.found_pool_full && job.transit.expires <= now;
+                    return job.transit.job.found_pool_full && job.transit.expires <= now;
                 }),
                            Refusal::overloaded,
                            "the pool is full (limits.queue); the job has not started", now);
@@ -596,10 +586,15 @@ bool WorkerPools::ask_to_watch(const PoolJob& job, base::Instant now) {
         return one != nullptr && !one->self && one->reachable() && one->knows_jobs();
     });
     if (watcher != machines.end()) {
-        RequestNotice notice{
-            .code = RequestNotice::watch_code, .job = job, .number = options_.incarnation};
-        notice.job.machine = (*watcher)->name;
-        actions_.send_notice(notice, now);
+        actions_.send_notice(RequestNotice{.code = envelope::notice::pool_watch,
+                                           .machine = (*watcher)->name,
+                                           .service = job.service,
+                                           .answer_to = job.answer_to,
+                                           .id = job.id,
+                                           .is_protected = job.is_protected,
+                                           .number = options_.incarnation,
+                                           .job_id = job.job_id},
+                             now);
     }
     return watcher != machines.end();
 }
@@ -635,7 +630,7 @@ void WorkerPools::stop(base::Instant now) {
     is_stopping_ = is_stopped_ = true;
     unowned_.stop();
     for (WaitingQueue::Entry& job : take_if(is_any)) {
-        if (keeper_.owned().jobs().contains(job.transit.job)) {
+        if (keeper_.owned().jobs().contains(job.transit.job.id)) {
             ++counters_.handed_over;
             continue;
         }

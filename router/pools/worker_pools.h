@@ -36,24 +36,6 @@
 
 namespace jetway::router {
 
-// A notice about one job or protected envelope, from the router that it was sent to.
-struct RequestNotice {
-    static constexpr std::string_view return_code = "pool-return";
-    static constexpr std::string_view watch_code = "pool-watch";
-    static constexpr std::string_view envelope_return_code = "return";
-    static constexpr std::string_view cancelled_code = "cancelled";
-    static constexpr std::string_view answered_code = "answered";
-
-    // Gives an envelope back to the router of its `source`.
-    static RequestNotice returning(std::string_view code, const Transit& transit,
-                                   std::string_view service);
-
-    std::string_view code;
-    PoolJob job;               // `machine` is the other router
-    std::uint64_t number = 0;  // the job's fingerprint, or the incarnation that stops
-    bool is_duplicate = false;
-};
-
 class WorkerPools {
 public:
     class Actions : public RunningJobs::Actions {
@@ -81,7 +63,7 @@ public:
     // True if a job with this key has a worker to wait for.
     bool can_serve(const PoolKey& key, base::Instant now) const;
     const services::Policy* policy_of(std::string_view name) const {
-        return pool_policy(table(), availability_.machines(), name);
+        return availability_.pool_policy(name);
     }
     bool has_granted(std::string_view machine, std::string_view name) const;
     GrantNumber grant_of(const Transit& job) const;

@@ -58,13 +58,13 @@ void WorkerPools::on_notice(const SlotNotice& notice, base::Instant now) {
     if (notice.machine == options_.machine || is_stopping_ || !key || !has_room_for(notice)) {
         return;
     }
-    if (notice.code == SlotNotice::want_code || notice.code == SlotNotice::urge_code ||
-        notice.code == SlotNotice::decline_code) {
+    if (notice.code == envelope::notice::pool_want || notice.code == envelope::notice::pool_urge ||
+        notice.code == envelope::notice::pool_decline) {
         return on_want(notice, *key, now);
     }
     const MachineEntry* machine = table().machine(notice.machine);
-    const bool is_too_far = notice.code == SlotNotice::too_far_code;
-    if ((notice.code != SlotNotice::grant_code && !is_too_far) || machine == nullptr) {
+    const bool is_too_far = notice.code == envelope::notice::pool_too_far;
+    if ((notice.code != envelope::notice::pool_grant && !is_too_far) || machine == nullptr) {
         return;
     }
     Pool& pool = pool_of(*key, notice.machine);
@@ -104,7 +104,8 @@ void WorkerPools::on_grant(Pool& pool, const SlotNotice& notice, base::Instant n
 // This also ends our want at that machine.
 void WorkerPools::decline(const Pool& pool, const Granted& grant, base::Instant now) {
     actions_.send_notice(
-        SlotNotice{SlotNotice::decline_code, grant.machine, pool.key.text(), 0, {}, grant.number},
+        SlotNotice{
+            envelope::notice::pool_decline, grant.machine, pool.key.text(), 0, {}, grant.number},
         now);
 }
 
@@ -120,29 +121,31 @@ void WorkerPools::on_want(const SlotNotice& notice, const PoolKey& key, base::In
     } else if (notice.jobs > 0 && caller->reachable() && caller->hops >= options_.hop_limit &&
                caller->direct == 0) {
         // A grant would be lost on its way, and block its slot until it expires.
-        return actions_.send_notice(SlotNotice{SlotNotice::too_far_code, machine, notice.pool, 0},
-                                    now);
+        return actions_.send_notice(
+            SlotNotice{envelope::notice::pool_too_far, machine, notice.pool, 0}, now);
     } else if (service != nullptr && !options_.access.may_call(service->name, machine)) {
         // It gets no slot. Its jobs come, and are refused with the reason.
         if (notice.jobs > 0) {
-            actions_.send_notice(SlotNotice{SlotNotice::grant_code, machine, notice.pool, 0}, now);
+            actions_.send_notice(SlotNotice{envelope::notice::pool_grant, machine, notice.pool, 0},
+                                 now);
         }
         return;
     }
-    if (notice.code == SlotNotice::decline_code) {
+    if (notice.code == envelope::notice::pool_decline) {
         grants_.take(machine, notice.grant, key);
     }
     Pool& pool = pool_of(key, machine);
     if (notice.needs_reply) {
         pool.awaiting_reply.insert(machine);
     }
-    pool.wants.set(machine, notice.jobs, notice.code == SlotNotice::urge_code, now, notice.waited);
+    pool.wants.set(machine, notice.jobs, notice.code == envelope::notice::pool_urge, now,
+                   notice.waited);
 }
 
 void WorkerPools::answer_wants(Pool& pool, base::Instant now) {
     for (const std::string& machine : std::exchange(pool.awaiting_reply, {})) {
         if (pool.wants.contains(machine)) {
-            actions_.send_notice(SlotNotice{.code = SlotNotice::grant_code,
+            actions_.send_notice(SlotNotice{.code = envelope::notice::pool_grant,
                                             .machine = machine,
                                             .pool = pool.key.text(),
                                             .is_full = true},
@@ -167,7 +170,7 @@ std::vector<std::string> WorkerPools::reserved_slots() const {
 }
 
 GrantNumber WorkerPools::grant_of(const Transit& job) const {
-    const auto attempt = keeper_.attempts().all().find(job.job);
+    const auto attempt = keeper_.attempts().all().find(job.job.id);
     return attempt != keeper_.attempts().all().end() ? attempt->second.ticket.grant : 0;
 }
 
@@ -550,7 +553,7 @@ void WorkerPools::fill_slots(Pool& pool, const PoolWorkers& workers, base::Insta
             continue;
         }
         const std::string text = pool.key.text();
-        SlotNotice notice{SlotNotice::grant_code, machine, text, 1};
+        SlotNotice notice{envelope::notice::pool_grant, machine, text, 1};
         // Under another policy, a job arrives without giving its grant back.
         if (workers.is_pool()) {
             const Grants::Grant& grant =
@@ -581,7 +584,7 @@ void WorkerPools::ask(Pool& pool, const PoolWorkers& workers, base::Instant now)
     for (const SentWants::Notice& want :
          is_stopping_ ? pool.asked.withdraw() : pool.asked.turn(workers.machines(), jobs, now)) {
         const std::string_view code =
-            want.is_urgent ? SlotNotice::urge_code : SlotNotice::want_code;
+            want.is_urgent ? envelope::notice::pool_urge : envelope::notice::pool_want;
         const bool needs_reply = want.jobs > 0 && spread_for(pool, 0, now) != nullptr;
         pool.asked.set_full(want.machine, !needs_reply);
         actions_.send_notice(SlotNotice{.code = code,

@@ -37,6 +37,8 @@ public:
     void on_start(const Worker& worker, bool is_trial, base::Instant now);
     void on_success(const Worker& worker, base::Instant now);
     void on_failure(const Worker& worker, bool hangs, base::Instant now);
+    // The outcome of a request that says nothing about its server. No caller ever gets this code.
+    static constexpr const char* unjudged_code = "http-unjudged";
     // For the worker of a server, and a code other than `failed` and `timeout`. A status such as 404 can
     // mean a missing model or a bad request. So it can make the server failing, but fails no trial.
     void on_server_error(const Worker& worker, std::string_view code, base::Instant now);

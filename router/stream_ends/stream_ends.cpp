@@ -6,7 +6,6 @@
 #include "base/address.h"
 #include "router/services/slots.h"
 #include "router/table/queries.h"
-#include "router/topics/topics.h"
 
 namespace jetway::router {
 
@@ -127,7 +126,8 @@ base::Result<void> StreamEnds::choose(StreamEnd& end, StreamEnd::Attempts attemp
         if (!instance) {
             base::Error why = instance.error();
             if (why.code == "no-route") {
-                why.detail = of_.machines.explain_address(why.detail, target.to, of_.now);
+                why.detail =
+                    of_.availability.machines().explain_address(why.detail, target.to, of_.now);
             }
             return why;
         }
@@ -247,7 +247,7 @@ base::Duration StreamEnds::outage_timeout_of(const StreamUse& use) const {
     const services::Policy& policy = *service->policy;
     return policy.lost_after > base::Duration{} && use.purpose == Purpose::call
                ? std::max({policy.outage_timeout, of_.options.streams.patience,
-                           of_.calls.jobs().peers().loss_timeout(&policy)})
+                           of_.availability.loss_timeout(&policy)})
                : policy.outage_timeout;
 }
 
@@ -317,8 +317,8 @@ void StreamEnds::take(const StreamTransport::Asked& asked) {
     if (!request) {
         return streams.reset(asked.stream, request.error());
     }
-    if (of_.topics != nullptr && request->address.starts_with(envelope::topic_address)) {
-        return of_.topics->on_feed(asked, *request);
+    if (of_.on_feed && request->address.starts_with(envelope::topic_address)) {
+        return of_.on_feed(asked, *request);
     }
     Incoming incoming{.end = make_end(nullptr)};
     StreamEnd& end = *incoming.end;
@@ -398,7 +398,7 @@ base::Result<void> StreamEnds::admit_to_instance(StreamEnd& end,
             std::string(not_reached_code),
             "`" + use.service + "` at " + of_.options.machine + " is not the primary"};
     }
-    const services::Policy* pool = of_.calls.pools().policy_of(use.service);
+    const services::Policy* pool = of_.availability.pool_policy(use.service);
     incoming.is_query = request.is_query && pool != nullptr && pool->has_direct_queries &&
                         instance->where.scheme == envelope::InstanceAddress::Scheme::http;
     if (request.port == 0 && !incoming.is_query && services::slots_of(instance->service) > 0 &&
@@ -488,7 +488,7 @@ bool StreamEnds::on_broken(StreamEnd& end, const base::Error& why, bool can_repe
 
 base::Error StreamEnds::explain(const StreamEnd& end, base::Error why) const {
     if (why.code == "no-route" || why.code == "timeout") {
-        why.detail = of_.machines.explain(why.detail, end.use().machine, of_.now);
+        why.detail = of_.availability.machines().explain(why.detail, end.use().machine, of_.now);
     }
     return why;
 }

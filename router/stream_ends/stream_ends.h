@@ -4,6 +4,11 @@
 //   connect() ─► instance or HAProxy ─► access ─► quota ─► a stream ─► refused: another instance
 //   a stream from a machine ─► access ─► is the instance here? ─► Effects::incoming ─► accept()
 //
+// A stream to a service with HTTP rules first leads to this machine's HAProxy, which connects again for
+// the instance. For a protected service, it takes a tunnel if a relay is between the two routers.
+// Relays keep no state, so a stream outlives them. If the instance can't be dialled, the first router
+// sends the program's first bytes to another one, unless the program has sent more than it keeps.
+//
 // Promises: a program that could not be served, or whose stream has broken, gets an error or
 // on_broken(). Each owner gets its base::FairShare of the streams that are opened here.
 // Left to others: the rules of the terminal that a program has come to (Router::why_not_connect).
@@ -24,8 +29,6 @@
 
 namespace jetway::router {
 
-class Topics;
-
 class StreamEnds final : private StreamEnd::Owner {
 public:
     // The other parts of the router. They must outlive this object.
@@ -39,8 +42,10 @@ public:
         StreamTransport& transport;
         ConnectionLimits& limits;
         std::vector<base::Report>& reports;
-        const Reachability& machines;
-        Topics* topics = nullptr;  // it takes the streams that are feeds
+        const Availability& availability;
+        // It takes the streams to a `topic://` address.
+        std::function<void(const StreamTransport::Asked&, const envelope::StreamRequest&)>
+            on_feed{};
     };
     explicit StreamEnds(Shared shared)
         : of_(shared),

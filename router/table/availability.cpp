@@ -23,6 +23,36 @@ void extend(Availability::Verdict& verdict, base::Instant until, Availability::R
 
 }  // namespace
 
+const services::Policy* pool_policy(const RouteTable& table, const Reachability& machines,
+                                    std::string_view name) {
+    const ServiceEntry* service = table.service(name);
+    const services::Policy* policy =
+        service != nullptr ? service->policy.get() : table.declared_policy(name);
+    const bool has_left =
+        service == nullptr
+            ? policy == nullptr
+            : service->policy_revision == 0 && std::ranges::none_of(service->offers, &Offer::up);
+    const auto& all = machines.departed();
+    if (const auto found = has_left ? all.find(name) : all.end(); found != all.end()) {
+        const Reachability::Departed& departed = found->second;
+        if (departed.service != name) {
+            return pool_policy(table, machines, departed.service);
+        }
+        policy =
+            table.accepts_policy_of(departed.pool_machine, name) ? departed.pool.get() : policy;
+    }
+    return policy != nullptr && policy->kind == services::Policy::Kind::pool ? policy : nullptr;
+}
+
+bool Availability::has_heard_of(std::string_view address) const {
+    const auto [service, machine] = envelope::split_address(address);
+    if (envelope::reserved_name(service)) {
+        return machines().state_of(machine) != Reachability::State::unknown;
+    }
+    return table_.service(service) != nullptr || table_.has_forgotten(service) ||
+           table_.declared_policy(service) != nullptr || machines().departed().contains(service);
+}
+
 base::Duration Availability::loss_timeout(const services::Policy* policy) const {
     const base::Duration outage = policy != nullptr && policy->lost_after > base::Duration{}
                                       ? policy->lost_after

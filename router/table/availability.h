@@ -42,6 +42,11 @@ struct Waiter {
     std::string_view pin{};      // the machine that a copy of `service@*` is for
 };
 
+// The policy of a pool, also if no machine lists it any more, or nullptr for any other service.
+// `name` is a service or `?capability`.
+const services::Policy* pool_policy(const RouteTable& table, const Reachability& machines,
+                                    std::string_view name);
+
 class Availability {
 public:
     static constexpr base::Duration restart_timeout = Returning::patience;
@@ -83,6 +88,12 @@ public:
     bool is_restarting(std::string_view machine, base::Instant now) const {
         return of({{}, machine}, {Waiter::Kind::tunnel}, now).until > now;
     }
+    // True if a machine lists the service of this address, or did so lately.
+    bool has_heard_of(std::string_view address) const;
+    bool is_reachable(std::string_view machine) const;
+    const services::Policy* pool_policy(std::string_view name) const {
+        return router::pool_policy(table_, machines(), name);
+    }
     // The pool's `lost_after`, and the time that links and routes need after such an outage.
     base::Duration loss_timeout(const services::Policy* policy) const;
 
@@ -102,7 +113,6 @@ private:
     Verdict for_envelope(const envelope::Address& to, const Waiter& waiter) const;
     Verdict for_pool(const envelope::Address& pool, const Waiter& job) const;
     Verdict for_running_job(std::string_view machine, const Waiter& job) const;
-    bool is_reachable(std::string_view machine) const;
 
     const Options& options_;
     const RouteTable& table_;

@@ -1,6 +1,7 @@
 # What keeps the build short: unity builds, precompiled headers, optimization only where it pays, and ccache.
 
-# A module is compiled as one unit, so it reads its headers and instantiates their templates once.
+# A module is compiled as one unit, so it reads its headers and instantiates their templates once. The largest ones have
+# several, so that no unit takes more than a tenth of the whole build.
 option(CMAKE_UNITY_BUILD "compile sources in groups" ON)
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 0)
 option(JETWAY_UNITY_BY_FOLDER "compile each folder of a module by itself, so that an edit rebuilds less" OFF)
@@ -55,19 +56,32 @@ function(jetway_group_by_folder target)
   endforeach()
 endfunction()
 
-# Compiles the files that follow NAME together, but apart from the target's other sources.
+# Compiles the files or folders that follow NAME together, but apart from the target's other sources.
 function(jetway_separate_unit target name)
-  if(NOT JETWAY_UNITY_BY_FOLDER)
-    set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
-    get_target_property(sources ${target} SOURCES)
-    set_source_files_properties(${sources} PROPERTIES UNITY_GROUP rest)
+  if(JETWAY_UNITY_BY_FOLDER)
+    return()
   endif()
-  set_source_files_properties(${ARGN} PROPERTIES UNITY_GROUP ${name})
+  set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
+  get_target_property(sources ${target} SOURCES)
+  list(JOIN ARGN "|" paths)
+  foreach(source ${sources})
+    cmake_path(ABSOLUTE_PATH source)
+    file(RELATIVE_PATH path ${PROJECT_SOURCE_DIR} ${source})
+    get_source_file_property(group ${source} UNITY_GROUP)
+    if(path MATCHES "^(${paths})")
+      set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${name})
+    elseif(NOT group)
+      set_source_files_properties(${source} PROPERTIES UNITY_GROUP rest)
+    endif()
+  endforeach()
 endfunction()
 
 function(jetway_use_profile target profile)
   if(JETWAY_UNITY_BY_FOLDER)
     jetway_group_by_folder(${target})
+  endif()
+  if(profile STREQUAL "rare" AND NOT TARGET jetway_rare)
+    set(profile cold)
   endif()
   string(REPLACE "jetway_" "" module ${target})
   if(JETWAY_SANITIZE AND NOT profile STREQUAL "testing" AND NOT module IN_LIST routing_modules AND NOT module STREQUAL "sim")
@@ -89,4 +103,7 @@ function(jetway_link_first target)
 endfunction()
 
 jetway_profile(hot -O2)  # traffic goes through it
-jetway_profile(cold -Os <nlohmann/json.hpp>)  # it runs rarely
+jetway_profile(cold -Os <nlohmann/json.hpp>)  # the router runs it, but not for each envelope
+if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT JETWAY_SMALL)
+  jetway_profile(rare -Og <nlohmann/json.hpp>)  # commands and configuration; otherwise they are cold
+endif()

@@ -372,7 +372,7 @@ std::vector<std::uint32_t> least_costs(const World& world, HostId from) {
 }
 
 bool has_jobs(const router::Router& router) {
-    const router::JobKeeper& jobs = router.calls().jobs();
+    const router::JobKeeper& jobs = router.farm().jobs();
     return !jobs.owned().attempts().empty() || !jobs.attempts().all().empty();
 }
 

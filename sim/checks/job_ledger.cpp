@@ -83,7 +83,7 @@ void JobLedger::watch_attempts(HostId caller) {
     if (router == nullptr) {
         return;
     }
-    for (const auto& [id, job] : router->calls().jobs().owned().jobs()) {
+    for (const auto& [id, job] : router->farm().jobs().owned().jobs()) {
         std::uint64_t& number = numbers_[{caller, id}];
         if (envelope::EnvelopeView view; number == 0 && job.body != nullptr &&
                                          envelope::read_envelope(*job.body, view) == nullptr) {

@@ -24,7 +24,7 @@ bool was_just_sent_a_job(const World& world, HostId worker) {
         if (!world.runs(host)) {
             continue;
         }
-        const router::OwnedJobs& owned = world.host(host).router->calls().jobs().owned();
+        const router::OwnedJobs& owned = world.host(host).router->farm().jobs().owned();
         for (const auto& [id, job] : owned.jobs()) {
             if (job.attempt != 0 && world.now() - job.sent_at <= WasteWatch::interval &&
                 owned.attempts().at(job.attempt).machine == world.host(worker).name) {
@@ -71,14 +71,14 @@ std::uint64_t WasteWatch::arrived_bytes() const {
 }
 
 std::size_t WasteWatch::jobs_on_their_way(HostId worker) const {
-    const auto& arrived = stage_.world.host(worker).router->calls().jobs().attempts().all();
+    const auto& arrived = stage_.world.host(worker).router->farm().jobs().attempts().all();
     std::size_t count = 0;
     for (HostId host = 0; host < stage_.world.hosts(); ++host) {
         if (!stage_.world.runs(host)) {
             continue;
         }
         for (const auto& [id, sent] :
-             stage_.world.host(host).router->calls().jobs().owned().attempts()) {
+             stage_.world.host(host).router->farm().jobs().owned().attempts()) {
             const auto there = arrived.find(id);
             const bool has_begun =
                 there != arrived.end() && there->second.state != router::JobNote::Verb::queued;
@@ -121,7 +121,7 @@ void WasteWatch::look(const std::map<HostId, Workers>& workers, std::size_t wait
         const std::string& name = stage_.name(host);
         const std::size_t coming = jobs_on_their_way(host);
         const bool has_room =
-            world.host(host).router->calls().jobs().answers().has_room_for(
+            world.host(host).router->farm().jobs().answers().has_room_for(
                 stage_.name(static_cast<HostId>(world.hosts() - 1)), service_name::pool) &&
             !has_failing_worker(*world.host(host).router);
         sent += coming;

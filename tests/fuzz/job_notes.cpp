@@ -82,7 +82,7 @@ private:
     static constexpr std::size_t worker = 1;
 
     router::JobKeeper& keeper(std::size_t node) {
-        return const_cast<router::JobKeeper&>(net_.node(node).router->calls().jobs());
+        return const_cast<router::JobKeeper&>(net_.node(node).router->farm().jobs());
     }
     void pass(base::Duration time) {
         net_.settle(100);

@@ -86,8 +86,7 @@ struct Fleet {
             CHECK_FALSE(at.records().roster().has(name));
             CHECK(at.gossip().known_machines() == 2);
             CHECK(at.traffic().find_link(name) == nullptr);
-            const router::Reachability& machines =
-                at.calls().pools().keeper().peers().availability().machines();
+            const router::Reachability& machines = at.availability().machines();
             CHECK(machines.state_of(name) == router::Reachability::State::unknown);
             CHECK(machines.next_sweep() == base::never);
         }

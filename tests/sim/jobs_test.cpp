@@ -135,8 +135,8 @@ TEST_SUITE("sim.jobs") {
             farm.set_online(gpu, true);
             farm.pass(seconds(30));
             CHECK(farm.count("link-lost") == 2);
-            CHECK(farm.at(gpu).calls().jobs().next_deadline() == base::never);
-            CHECK(farm.at(app).calls().jobs().next_deadline() == base::never);
+            CHECK(farm.at(gpu).farm().jobs().next_deadline() == base::never);
+            CHECK(farm.at(app).farm().jobs().next_deadline() == base::never);
         }
     }
 
@@ -166,7 +166,7 @@ TEST_SUITE("sim.jobs") {
         farm.pass(seconds(60));
         REQUIRE(farm.outcomes[2].size() == 2);
         CHECK(farm.marked == 1);
-        CHECK(farm.at(gpu).calls().jobs().answers().all().empty());
+        CHECK(farm.at(gpu).farm().jobs().answers().all().empty());
     }
 
     TEST_CASE("an answer that is repeated during a power loss of its receiver is marked") {
@@ -211,7 +211,7 @@ TEST_SUITE("sim.jobs") {
             farm.set_online(gpu, false);  // so the answers come before any news of the mesh
             farm.world.start(gpu, 2'000);
             farm.pass(seconds(6));
-            REQUIRE(farm.at(gpu).calls().jobs().answers().all().size() == 2);
+            REQUIRE(farm.at(gpu).farm().jobs().answers().all().size() == 2);
             if (variant % 3 == 0) {  // a graceful restart must keep these answers, too
                 farm.world.shut_down(gpu, seconds(1));
                 REQUIRE(farm.reaches([&] { return !farm.world.host(gpu).router; }, seconds(2)));

@@ -140,19 +140,6 @@ std::map<std::string, io::Certificate> CaFolder::certificates() const {
     return all;
 }
 
-std::set<std::string> CaFolder::of_former_ca(const std::vector<std::string>& machines) const {
-    const base::Result<std::string> cas = ca_text();
-    const auto trust = cas ? io::TlsContext::trusting(*cas) : cas.error();
-    std::set<std::string> found;
-    for (const std::string& machine : machines) {
-        const auto pem = certificate_text(machine);
-        if (trust && pem && !(*trust)->has_newest_issuer_of(*pem)) {
-            found.insert(machine);
-        }
-    }
-    return found;
-}
-
 // Other users can't open the key, so they can't hold its lock.
 base::Result<io::FileLock> CaFolder::lock(base::Duration timeout) const {
     return io::lock_file(path("ca.key"), timeout);

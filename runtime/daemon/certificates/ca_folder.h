@@ -62,8 +62,6 @@ public:
     base::Result<std::string> certificate_text(const std::string& machine) const;
     std::map<std::string, io::Certificate> certificates() const;
     std::vector<std::string> machines() const;
-    // Those of `machines` whose certificate is not from the last CA in ca.pem.
-    std::set<std::string> of_former_ca(const std::vector<std::string>& machines) const;
     base::Result<void> store_certificate(const std::string& machine, const std::string& pem) const;
     // Fails with `forbidden` if a machine has that name, and its certificate still counts.
     // The same while a revocation would cover a new certificate, or if a host is another machine.

@@ -417,7 +417,7 @@ std::optional<std::vector<names::Instance>> NameServer::find(std::string_view na
     const router::ServiceEntry* service = table.service(name);
     std::vector<names::Instance> instances;
     const bool is_queued =
-        router::queueing_of(service, carriers_.router().calls().pools().policy_of(name)) !=
+        router::queueing_of(service, carriers_.router().availability().pool_policy(name)) !=
         router::Queueing::none;
     if (is_queued &&
         (service == nullptr || !service->has_sound)) {  // the connection waits at this router
@@ -457,16 +457,15 @@ bool NameServer::is_confined(std::string_view name) const {
 }
 
 bool NameServer::has_heard_of(const envelope::Address& instance) const {
-    const router::JobPeers& peers = carriers_.router().calls().jobs().peers();
-    return peers.has_heard_of(instance.service) &&
-           (peers.is_reachable(instance.machine) ||
-            peers.has_heard_of(envelope::make_address("router", instance.machine)));
+    const router::Availability& mesh = carriers_.router().availability();
+    return mesh.has_heard_of(instance.service) &&
+           (mesh.is_reachable(instance.machine) ||
+            mesh.has_heard_of(envelope::make_address("router", instance.machine)));
 }
 
 const names::ServiceIndex& NameServer::index() {
     const router::RouteTable& table = carriers_.router().table();
-    const auto pools = router::unlisted_pools(
-        table, carriers_.router().calls().jobs().peers().availability().machines());
+    const auto pools = router::unlisted_pools(table, carriers_.router().availability().machines());
     const std::pair version(table.computed(), table.service_count() + pools.size());
     if (std::exchange(index_version_, version) != version) {
         index_ = {};

@@ -109,7 +109,7 @@ const router::ServiceEntry* QueuedConnections::service_of(std::string_view desti
 }
 
 const services::Policy* QueuedConnections::pool_of(std::string_view destination) const {
-    return carriers_.router().calls().pools().policy_of(
+    return carriers_.router().availability().pool_policy(
         envelope::split_address(destination).service);
 }
 

@@ -4,6 +4,7 @@
 
 #include "envelope/call_id.h"
 #include "protocols/http/headers.h"
+#include "router/pools/worker_records.h"
 #include "router/services/slots.h"
 #include "router/table/queries.h"
 #include "runtime/daemon/instance_probes.h"
@@ -82,7 +83,7 @@ private:
     }
 
     base::Duration run_timeout() const {
-        const services::Policy* pool = carriers_.router().calls().pools().policy_of(key_.first);
+        const services::Policy* pool = carriers_.router().availability().pool_policy(key_.first);
         return pool != nullptr && pool->run_timeout > base::Duration{} ? pool->run_timeout
                                                                        : std::chrono::hours(24);
     }
@@ -232,12 +233,14 @@ private:
                 readiness_.on_lost_request();
             }
         } else if (status > 0 && status < 400 && router::is_query(exchange.beginning())) {
-            job.outcome = base::Error{"http-unjudged", "a broken server answers a query, too"};
+            job.outcome = base::Error{router::WorkerRecords::unjudged_code,
+                                      "a broken server answers a query, too"};
             return;
         } else if (exchange.awaits_request() || (exchange.awaits_response() && status == 0) ||
                    (exchange.only_reads() && (status == 404 || ignored_reads_ > 0))) {
-            job.outcome = base::Error{status == 0 ? "cancelled" : "http-unjudged",
-                                      "the request says nothing about the server"};
+            job.outcome =
+                base::Error{status == 0 ? "cancelled" : router::WorkerRecords::unjudged_code,
+                            "the request says nothing about the server"};
             ignored_reads_ -= ignored_reads_ > 0 ? 1U : 0U;
             return;
         } else if (status >= 400) {
@@ -364,7 +367,7 @@ void ServerWorkers::review() {
     for (const auto& [name, instances] : router.services().registrations().services()) {
         for (const services::Registration& one : instances) {
             if (services::slots_of(one.service) > 0 &&
-                router.calls().pools().policy_of(name) != nullptr &&
+                router.availability().pool_policy(name) != nullptr &&
                 router.options().access.may_offer(name, router.options().machine)) {
                 servers.try_emplace({name, one.address}, one);
             }

@@ -57,17 +57,37 @@ struct Desk {
     Paths paths{neighbours, table, gossip};
     Forwarder forwarder{options, connections,  neighbours,  table, paths,
                         calls,   availability, attachments, {}};
-    Calls calls{options,      connections,          forwarder.destinations(),
-                availability, forwarder.counters(), forwarder};
+    Calls calls{options, connections, forwarder.destinations(), forwarder.counters(), forwarder};
     History history{100, first};
     Traffic traffic;
     EventFeed feed;
+    jetway::services::LocalServices local_services;
+    Farm farm{{options, connections, forwarder.destinations(), availability, local_services,
+               forwarder.counters(), calls, forwarder, feed.reports()},
+              first};
     Revocations revocations;
     Services services;
     ConnectionLimits limits{options, connections, feed.reports(), {}};
-    Requests requests{{options, gossip, connections, limits, neighbours, links, attachments,
-                       registrations, drains, paths, forwarder, calls, history, feed.log(), traffic,
-                       revocations, services, [] { return ProcessFigures{}; }, first},
+    Requests requests{{options,
+                       gossip,
+                       connections,
+                       limits,
+                       neighbours,
+                       links,
+                       attachments,
+                       registrations,
+                       drains,
+                       paths,
+                       forwarder,
+                       calls,
+                       farm,
+                       history,
+                       feed.log(),
+                       traffic,
+                       revocations,
+                       services,
+                       [] { return ProcessFigures{}; },
+                       first},
                       forwarder};
 };
 

@@ -39,11 +39,11 @@ struct Star : Mesh {
         worker.send(reply);
         wait(milliseconds(50));
     }
-    const JobKeeper& keeper(const std::string& at) { return (*this)[at].calls().jobs(); }
+    const JobKeeper& keeper(const std::string& at) { return (*this)[at].farm().jobs(); }
 
     // For the notices that no honest router would send.
     WorkerPools& pools(const std::string& at) {
-        return const_cast<WorkerPools&>((*this)[at].calls().pools());
+        return const_cast<WorkerPools&>((*this)[at].farm().pools());
     }
 
     Peer* caller = nullptr;
@@ -115,7 +115,8 @@ TEST_SUITE("router.jobs") {
         Star mesh("pool");
         Peer& worker = pool_worker(mesh, "c");
         for (int i = 0; i < 4'096; ++i) {
-            mesh.pools("c").on_notice({SlotNotice::want_code, "d", std::to_string(i), 1}, mesh.now);
+            mesh.pools("c").on_notice({envelope::notice::pool_want, "d", std::to_string(i), 1},
+                                      mesh.now);
         }
         submit(*mesh.caller, 1);
         CHECK(worker.envelopes().size() == 1);

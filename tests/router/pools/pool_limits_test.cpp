@@ -31,7 +31,7 @@ struct Backlog {
         complete(*worker, worker->only());
         mesh.wait(milliseconds(5));
     }
-    std::size_t waiting_bytes() { return mesh["a"].calls().pools().backlogs()["farm"].bytes; }
+    std::size_t waiting_bytes() { return mesh["a"].farm().pools().backlogs()["farm"].bytes; }
 
     Mesh mesh;
     Peer* worker = nullptr;
@@ -77,7 +77,7 @@ TEST_SUITE("router.pool_limits") {
             pool.worker->send("farm@c", std::string(1'000, 'x'), id);
             pool.mesh.run();
         }
-        CHECK(pool.mesh["c"].calls().pools().backlogs()["farm"].bytes >= pool_queue_bytes);
+        CHECK(pool.mesh["c"].farm().pools().backlogs()["farm"].bytes >= pool_queue_bytes);
         CHECK(pool.worker->take(Kind::hold).empty());
         CHECK(refused(pool.mesh, Refusal::overloaded) == 0);
     }

@@ -251,7 +251,7 @@ TEST_SUITE("router.pools") {
         worker.hang_up();
         mesh.wait(seconds(6));
         CHECK(caller.envelopes().size() == 300);
-        CHECK(mesh["a"].calls().pools().empty());
+        CHECK(mesh["a"].farm().pools().empty());
     }
 
     TEST_CASE("a capability, or a machine's name, narrows the workers") {

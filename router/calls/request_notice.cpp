@@ -1,0 +1,49 @@
+#include "router/calls/request_notice.h"
+
+#include "envelope/cursor.h"
+#include "envelope/packer.h"
+#include "router/calls/in_flight.h"
+#include "router/calls/sent_copies.h"
+
+namespace jetway::router {
+
+RequestNotice RequestNotice::returning(std::string_view code, const Transit& transit,
+                                       std::string_view service) {
+    const envelope::EnvelopeView& view = transit.view;
+    return {.code = code,
+            .machine = std::string(envelope::split_address(view.source).machine),
+            .service = std::string(service),
+            .answer_to = std::string(view.answer_to()),
+            .id = {view.answer_id().begin(), view.answer_id().end()},
+            .is_protected = transit.is_protected,
+            .is_duplicate = transit.is_possible_duplicate(),
+            .number = SentCopies::fingerprint_of(view)};
+}
+
+std::optional<RequestNotice> RequestNotice::read(const Transit& notice,
+                                                 const envelope::ErrorFields& error) {
+    const envelope::EnvelopeView& view = notice.view;
+    RequestNotice read{.code = error.code,
+                       .machine = std::string(envelope::split_address(view.source).machine),
+                       .service = error.destination,
+                       .id = {view.in_reply_to.begin(), view.in_reply_to.end()},
+                       .is_protected = notice.is_protected,
+                       .is_duplicate = notice.is_possible_duplicate()};
+    envelope::Cursor data(view.data);
+    std::uint32_t count = 0;
+    if (!data.read_array(count) || count < 2 || !envelope::read_short_text(data, read.answer_to) ||
+        !data.read_unsigned(read.number) || read.id.empty() ||
+        read.id.size() > InFlight::longest_id || !envelope::valid_address(read.service)) {
+        return std::nullopt;
+    }
+    data.read_unsigned(read.job_id);
+    return read;
+}
+
+base::Bytes RequestNotice::data() const {
+    base::Bytes packed;
+    envelope::Packer(packed).array(3).text(answer_to).number(number).number(job_id);
+    return packed;
+}
+
+}  // namespace jetway::router
