@@ -17,8 +17,8 @@ class Script:
         return "router" in self.words
 
     def needs_real_router(self):
-        """The mock router carries streamed calls and topics only in scripts that tell it to."""
-        return bool(self.words & {"stream", "publish", "subscribe"}) and not self.needs_made_up_router()
+        """The mock router carries streamed calls and topics only in scripts that tell it to. It has no flows."""
+        return bool(self.words & {"stream", "publish", "subscribe", "handled=true"}) and not self.needs_made_up_router()
 
 
 def split(line):

@@ -260,6 +260,9 @@ private:
         options.on_error = [](const JetwayError& error) {
             json line = failure(error);
             line["event"] = "error";
+            for (const Envelope& message : error.envelopes()) {
+                line["failed"].push_back(to_json(message.data));
+            }
             say(line);
         };
         client_.emplace(std::string(), options);
@@ -316,7 +319,7 @@ private:
         } else if (what == "publish") {
             publish(order);
         } else if (what == "flush") {
-            client_->flush();
+            order.value("handled", false) ? client_->flush_handled() : client_->flush();
         } else if (what == "subscribe") {
             subscribe(order);
         } else if (what == "next") {

@@ -82,7 +82,8 @@ const orders = {
       timeout: ms(timeout),
       shutdownTimeout: ms(shutdownTimeout),
       onConnect: (address) => say({ event: "connected", address }),
-      onError: ({ code, message }) => say({ event: "error", error: code, message }),
+      onError: ({ code, message, envelopes }) =>
+        say({ event: "error", error: code, message, failed: envelopes.map(({ data }) => data) }),
     });
   },
   async request({ to, data, headers, timeout, signal }) {
@@ -121,7 +122,7 @@ const orders = {
   async publish({ topic, data, count }) {
     await Promise.all(Array.from({ length: count ?? 1 }, (_, number) => client.publish(topic, count === undefined ? data : [number, data])));
   },
-  flush: ({ timeout }) => client.flush({ timeout: ms(timeout) }),
+  flush: ({ timeout, handled }) => client.flush({ timeout: ms(timeout), handled }),
   async subscribe({ call, filter, latest, direct, ahead }) {
     subscriptions.set(call, await client.subscribe(filter, { latest, direct, ahead }));
   },

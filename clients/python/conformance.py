@@ -106,7 +106,8 @@ class Driver:
         self.client = self.make_client(
             timeout=order.get("timeout", 5.0), shutdown_timeout=order.get("shutdown_timeout"),
             on_connect=lambda address: say(event="connected", address=address),
-            on_error=lambda error: say(event="error", error=error.code, message=error.message))
+            on_error=lambda error: say(event="error", error=error.code, message=error.message,
+                                       failed=[to_json(message.data) for message in error.envelopes]))
 
     async def do_request(self, order):
         answer = await self.client.request(order["to"], order.get("data"), headers=order.get("headers"),
@@ -161,7 +162,7 @@ class Driver:
                 await self.client.publish(topic, value)
 
     async def do_flush(self, order):
-        await self.client.flush()
+        await self.client.flush(handled=order.get("handled", False))
 
     async def do_subscribe(self, order):
         options = {key: order[key] for key in ("latest", "direct", "ahead") if key in order}

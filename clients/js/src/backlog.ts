@@ -14,6 +14,10 @@ export type MustWait = (waiting: Waiting) => boolean;
  * with all later ones of its source. So each sender keeps its order, and a slow receiver of answers delays no others.
  */
 export class Backlog {
+  get hasSetAside(): boolean {
+    return this.#aside.size > 0;
+  }
+
   size = 0;
   bytes = 0;
   readonly #queue = new Queue<Waiting>();

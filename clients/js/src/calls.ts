@@ -2,11 +2,13 @@
 
 import { type Connection, ended, nameIn, unsent } from "./connection.js";
 import type { Arrived } from "./envelope.js";
-import { JetwayError, notRun } from "./error.js";
+import { asFromSend, JetwayError, notRun, withEnvelopes } from "./error.js";
+import { setFlags, SETTLES } from "./frames.js";
 import { again, ANSWER_WAITS, type Call, isAnswer, type Message, nameOf, pack, reply } from "./message.js";
 import { encode, Packed } from "./msgpack.js";
 import { mostBytes, Outbox } from "./outbox.js";
 import type { Trace } from "./trace.js";
+import { envelopeOf, type Flush } from "./unsettled.js";
 
 export const MiB = 1 << 20;
 const MOST_OUTGOING = 64 * MiB; // that waits to be written: then calls are refused
@@ -20,6 +22,7 @@ export class Calls {
   readonly #connection: Connection;
   readonly #firstNumber: number;
   #lastNumber: number;
+  #lastMark = 0;
 
   constructor(connection: Connection) {
     this.#connection = connection;
@@ -34,9 +37,30 @@ export class Calls {
       destination, fields, call, size: mostBytes(destination, fields), deadline: now + timeout,
       number: kind === "send" ? 0 : ++this.#lastNumber, answers: [], written: false, ordinal: 0,
       callKey: fields.id !== undefined || fields.replyTo !== undefined ? ++this.#lastNumber : undefined,
+      mark: kind === "send" && !destination.endsWith("*") ? ++this.#lastMark : undefined, // an event has no known receiver
     };
     this.post(message);
     return message;
+  }
+
+  flush(deadline: number, done: Flush["done"]): void {
+    this.#connection.unsettled.watch({ mark: ++this.#lastMark, deadline, failure: undefined, done });
+    this.#connection.due(deadline);
+  }
+
+  /** Ends the flushes whose messages are all settled, or whose time is up. */
+  endFlushes(now: number): void {
+    const { unsettled } = this.#connection;
+    for (const flush of unsettled.flushes) {
+      if (!unsettled.hasBefore(flush) && ![...this.messages].some(({ mark = Infinity }) => mark < flush.mark)) {
+        unsettled.flushes.delete(flush);
+        flush.done(flush.failure && asFromSend(flush.failure));
+      } else if (now >= flush.deadline) {
+        unsettled.giveUp(flush, asFromSend(new JetwayError("timeout", "not all messages were handled in time")));
+      } else {
+        this.#connection.due(flush.deadline);
+      }
+    }
   }
 
   // Why no call can begin.
@@ -63,7 +87,7 @@ export class Calls {
 
   /** Gives `take` the frames of the envelopes that may go, as long as each `fits`. */
   writeReady(fits: (size: number) => boolean, take: (bytes: Uint8Array) => void, now: number): void {
-    const { isActive, unconfirmed } = this.#connection.session;
+    const { session: { isActive, unconfirmed }, unsettled } = this.#connection;
     for (const message of this.outbox.ready()) {
       if (!isAnswer(message) && this.outbox.held("*")) {
         continue; // the router stops, and takes only answers
@@ -76,6 +100,10 @@ export class Calls {
         take(bytes);
         if (isActive && unconfirmed.add(message, bytes.length)) {
           take(unconfirmed.ping());
+        }
+        if (message.mark !== undefined) {
+          setFlags(bytes, message.fields.batch?.sizes, unsettled.isOn ? SETTLES : 0);
+          unsettled.add(message, bytes.length);
         }
       }
     }
@@ -178,14 +206,19 @@ export class Calls {
       this.#fail(message, "overloaded", `${destination} is too slow: the router has held everything to it for ${call.timeout} ms`);
     } else {
       this.forget(message);
-      call.failed(unsent(this.#connection.noRouter(call.timeout)));
+      this.#failWith(message, unsent(this.#connection.noRouter(call.timeout)));
     }
   }
 
   #fail(message: Message, code: string, text: string): void {
     this.forget(message);
     const error = new JetwayError(code, text);
-    message.call?.failed(message.written ? error : notRun(error));
+    this.#failWith(message, message.written ? error : notRun(error));
+  }
+
+  #failWith(message: Message, error: JetwayError): void {
+    message.hasFailed = true;
+    message.call?.failed(message.call.kind === "send" ? asFromSend(error) : error);
   }
 
   failWritten(why: string): void {
@@ -197,6 +230,9 @@ export class Calls {
   }
 
   failAll(error: JetwayError): void {
+    for (const flush of this.#connection.unsettled.flushes) {
+      this.#connection.unsettled.giveUp(flush, new JetwayError(error.code, error.message, error.at));
+    }
     for (const message of this.messages) {
       if (message.written) {
         this.#fail(message, "link-lost", `the client was closed before the answer came. ${message.destination} may have got it`);
@@ -213,11 +249,19 @@ export class Calls {
     if (isAnswer(message)) {
       this.#connection.host.warn("answer", `an answer to ${message.destination} was dropped: ${why}`);
       const service = message.from?.service.name ?? nameIn(this.#connection.address);
+      const text = `an answer of \`${service}\` to ${message.destination} was dropped: ${why}`;
+      const link = message.fields.answers;
+      // A caller has its timeout.
+      const isTold = link ? this.#connection.flows.loseAnswer(link, text) : message.job?.source === message.destination;
       this.#connection.discards.add({ service, source: message.job?.source, answerTo: message.destination, code: "link-lost",
-        notify: message.job?.source !== message.destination, // a caller has its timeout
-        message: `an answer of \`${service}\` to ${message.destination} was dropped: ${why}` });
+        notify: !isTold, message: text });
     } else {
-      this.#connection.host.refused(new JetwayError("link-lost", `an ${nameOf(message)} was dropped: ${why}`));
+      const count = message.fields.batch?.sizes.length ?? 1;
+      const error = withEnvelopes(new JetwayError("link-lost", `an ${nameOf(message)} was dropped: ${why}`),
+        () => Array.from({ length: count }, (_, index) => envelopeOf(message, index)));
+      Object.defineProperty(error, "count", { value: count, configurable: true, writable: true });
+      this.#connection.unsettled.note(message, error);
+      this.#connection.host.refused(error);
     }
   }
 
@@ -251,7 +295,8 @@ export class Calls {
       this.#connection.host.refused(new JetwayError("link-lost", text));
       unconfirmed.forgotten = 0;
     }
-    return unconfirmed.takeBeyond(taken);
+    this.#connection.unsettled.forgetBeyond(taken);
+    return unconfirmed.takeBeyond(taken).filter(({ hasFailed }) => !hasFailed);
   }
 
   // From now on, the message counts as never written. The caller finds it a place in the outbox.

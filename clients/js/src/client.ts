@@ -5,7 +5,7 @@ import { CatchUp } from "./catch_up.js";
 import type { Channel } from "./channel.js";
 import { Dialer } from "./dialer.js";
 import { type Arrived, type Asked, type Envelope, type Id, isOneWay, Reply, type Served } from "./envelope.js";
-import { JetwayError, tailOf } from "./error.js";
+import { isFromSend, JetwayError, tailOf } from "./error.js";
 import type { Job, Service } from "./inbox.js";
 import { MAP_HEADER } from "./items.js";
 import { Log } from "./log.js";
@@ -302,8 +302,13 @@ export class BaseClient {
   }
 
   /** @internal */
-  flush(options: { timeout?: number } = {}): Promise<void> {
-    return traced(this.#topics.wait("flushed", options.timeout));
+  flush(options: { timeout?: number; handled?: boolean } = {}): Promise<void> {
+    const published = this.#topics.wait("flushed", options.timeout);
+    return traced(!options.handled ? published : Promise.all([published, this.#until<void>(undefined, (done, failed) => {
+      const timeout = options.timeout ?? this.#options.timeout ?? TIMEOUT;
+      this.#protocol.flushHandled(timeout, performance.now(), (error) => (error === undefined ? done() : failed(error)));
+      return () => {};
+    })]).then(() => {}));
   }
 
   /** @internal */
@@ -483,7 +488,7 @@ export class BaseClient {
   }
 
   #fail(work: Work, error: unknown): void {
-    this.#finish(work, { error: this.#errorOf(error, work) });
+    this.#finish(work, { error: this.#errorOf(error, work), isFromSend: isFromSend(error) });
   }
 
   #finish(work: Work, answer: Answer, now = performance.now()): void {

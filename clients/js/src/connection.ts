@@ -2,10 +2,12 @@
 
 import { Discards } from "./discards.js";
 import { JetwayError, notRun } from "./error.js";
+import { Flows } from "./flows.js";
 import { frame, PING } from "./frames.js";
 import type { Attachment } from "./inbox.js";
 import { Session } from "./session.js";
 import { Shutdown } from "./shutdown.js";
+import { Unsettled } from "./unsettled.js";
 
 /** What the protocol asks its caller to do. The caller does it without calling the protocol back at once. */
 export interface Host {
@@ -60,6 +62,8 @@ export class Connection {
   readonly session: Session;
   readonly shutdown = new Shutdown();
   readonly discards = new Discards();
+  readonly flows = new Flows();
+  readonly unsettled = new Unsettled((error) => this.host.refused(error));
   #lastPing = 0;
 
   constructor(readonly host: Host, readonly settings: Settings) {

@@ -1,4 +1,5 @@
 import { asBegun, explained, JetwayError, notRun } from "./error.js";
+import type { Place } from "./flows.js";
 import { type Frame, POSSIBLE_DUPLICATE } from "./frames.js";
 import { copy, decode, Packed, Reader } from "./msgpack.js";
 import { type Trace, traceOf } from "./trace.js";
@@ -62,6 +63,8 @@ export interface Arrived {
   readonly attempt: number;
   /** Stands for `id` in the call's id. */
   readonly callKey?: unknown;
+  /** Set if the router wants to hear what becomes of it. */
+  place: Place | undefined;
 }
 
 /** The text if it is safe in a header and as a file's name. Otherwise it is empty. */
@@ -106,7 +109,8 @@ export function readEnvelope(frame: Frame): Arrived {
     return readFields(frame);
   }
   const envelope = { source, destination, data: undefined, duplicate: (frame.flags & POSSIBLE_DUPLICATE) !== 0 };
-  return { envelope, id: undefined, data, refused: "", timeout: undefined, ticket: undefined, trace: undefined, attempt: 1, callKey: undefined };
+  return { envelope, id: undefined, data, refused: "", timeout: undefined, ticket: undefined, trace: undefined, attempt: 1, callKey: undefined,
+    place: undefined };
 }
 
 function startsWith(bytes: Uint8Array, head: Uint8Array): boolean {
@@ -119,6 +123,20 @@ function startsWith(bytes: Uint8Array, head: Uint8Array): boolean {
     ++at;
   }
   return at === length;
+}
+
+export function errorIn(fields: unknown, source: string): JetwayError {
+  const told = (fields ?? {}) as Record<string, unknown>;
+  const error = new JetwayError(String(told.code ?? "failed"), String(told.message ?? ""), String(told.at || source));
+  if (told.host != null) {
+    explained(error, told.host, told.detail ?? "");
+  }
+  if (told.begun === true) {
+    asBegun(error);
+  } else if (told.notRun === true && source.startsWith("router@")) {
+    notRun(error);
+  }
+  return error;
 }
 
 function readFields(frame: Frame): Arrived {
@@ -186,21 +204,12 @@ function readFields(frame: Frame): Arrived {
   }
   let refused = "";
   if (error != null) {
-    const told = error as Record<string, unknown>;
-    envelope.error = new JetwayError(String(told.code ?? "failed"), String(told.message ?? ""), String(told.at || source));
-    if (told.host != null) {
-      explained(envelope.error, told.host, told.detail ?? "");
-    }
-    if (told.begun === true) {
-      asBegun(envelope.error);
-    } else if (told.notRun === true && source.startsWith("router@")) {
-      notRun(envelope.error);
-    }
-    refused = String(told.destination ?? "");
+    envelope.error = errorIn(error, source);
+    refused = String((error as Record<string, unknown>).destination ?? "");
   }
   const { timeoutMs, stream } = fields;
   const timeout = typeof timeoutMs === "number" && inReplyTo == null ? timeoutMs : undefined;
   const ticket = typeof stream === "string" && stream.startsWith("client-call-") ? stream : undefined;
   const attempt = Number.isInteger(fields.attempt) ? Math.max(1, fields.attempt as number) : 1;
-  return { envelope, id, data, refused, timeout, ticket, trace: traceOf(headers), attempt, callKey: fields["jetway:call"] };
+  return { envelope, id, data, refused, timeout, ticket, trace: traceOf(headers), attempt, callKey: fields["jetway:call"], place: undefined };
 }

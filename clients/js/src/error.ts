@@ -20,6 +20,26 @@ export class JetwayError extends Error {
 Object.defineProperty(JetwayError.prototype, "name", { value: "JetwayError", configurable: true, writable: true });
 Object.defineProperty(JetwayError.prototype, "begun", { value: false, configurable: true, writable: true });
 Object.defineProperty(JetwayError.prototype, "mayHaveRun", { value: true, configurable: true, writable: true });
+Object.defineProperty(JetwayError.prototype, "count", { value: 1, configurable: true, writable: true });
+Object.defineProperty(JetwayError.prototype, "envelopes", { value: Object.freeze([]), configurable: true, writable: true });
+
+const fromSend = new WeakSet<object>();
+
+/** If this error escapes a handler, the handler has failed to pass its message on. */
+export function asFromSend(error: JetwayError): JetwayError {
+  fromSend.add(error);
+  return error;
+}
+
+export function isFromSend(error: unknown): boolean {
+  return fromSend.has(error as object);
+}
+
+/** Adds the messages that have failed. They are unpacked only if the program looks at them. */
+export function withEnvelopes(error: JetwayError, make: () => unknown[]): JetwayError {
+  const set = (value: unknown) => Object.defineProperty(error, "envelopes", { value, configurable: true, writable: true });
+  return Object.defineProperty(error, "envelopes", { get: () => Reflect.get(set(make()), "envelopes"), set, configurable: true });
+}
 
 // A program's subclass may have a `mayHaveRun` of its own.
 function mark<T>(error: T, name: "begun" | "mayHaveRun", value: boolean): T {

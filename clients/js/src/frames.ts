@@ -23,8 +23,12 @@ export const BACKLOG = 23;
 export const DISCARD = 24;
 export const TOPIC = 25;
 export const RENEW = 26;
+export const SETTLED = 27;
+export const FLOW = 28;
+export const PROGRESS = 29;
 
 export const POSSIBLE_DUPLICATE = 4; // a flag: the frame may have come before
+export const SETTLES = 128; // a flag: the other side wants to hear what becomes of the envelope
 
 const HEADER = 8; // length (4 bytes), kind, flags, hops, size of the pin
 const LENGTH = 4; // bytes of `length`, which counts what follows itself
@@ -46,6 +50,16 @@ export function frame(kind: number, body: unknown): Uint8Array {
 /** The kind of a frame that frame() has made. */
 export function kindOf(bytes: Uint8Array): number | undefined {
   return bytes[LENGTH];
+}
+
+/** Sets the flags of all frames in these bytes. */
+export function setFlags(bytes: Uint8Array, sizes: readonly number[] | undefined, flags: number): void {
+  let at = LENGTH + 1;
+  bytes[at] = flags;
+  for (const size of sizes ?? []) {
+    bytes[at] = flags;
+    at += size;
+  }
 }
 
 /** Fills in the `length` of the frame that has `size` bytes from `begin`. */

@@ -23,8 +23,12 @@ export interface JetwayClient extends BaseClient {
    */
   publish(topic: string, data?: unknown): Promise<void>;
 
-  /** Resolves when the router has handled all that was published so far. close() does this, too. */
-  flush(options?: { timeout?: number }): Promise<void>;
+  /**
+   * Resolves when the router has all that was published so far. close() waits for that, too. With `handled`, it also
+   * waits until handlers have finished all that was sent. It then throws the error of the first message that has failed
+   * since the last such flush, also by its handler's exception.
+   */
+  flush(options?: { timeout?: number; handled?: boolean }): Promise<void>;
 
   /**
    * Subscribes to the topics that match `filter`, such as `temp/*`. Iterate the result at once, or await it first to know
@@ -45,6 +49,10 @@ export interface ClientOptions extends Options {
 export interface ClientError extends Failure {
   /** False only if no handler has got the call, or ever will. Then a retry is safe. */
   readonly mayHaveRun: boolean;
+  /** In `onError`: the messages that have failed. Their `data` is null if the client had no room to keep it. */
+  readonly envelopes: readonly Envelope[];
+  /** How many messages have failed. */
+  readonly count: number;
 }
 
 /** An `Envelope` with all its fields. */

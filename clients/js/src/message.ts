@@ -37,6 +37,8 @@ export interface Message {
   readonly returned?: Returned;
   readonly number: number; // the id, if it is a request
   readonly callKey?: number | undefined; // of a send(), since the program's own `id` needn't be unique
+  readonly mark?: number | undefined; // if the router settles it: the flushes with a higher mark wait for it
+  hasFailed?: boolean;
   readonly answers: Arrived[];
   written: boolean; // that has begun
   ordinal: number; // its place among the envelopes of its connection, in a session. A batch has that of its last one
@@ -79,6 +81,7 @@ export function pack(message: Message, address: string, now: number): Uint8Array
     source, destination, replyTo, stream, inReplyTo, headers, error,
     id: number !== 0 ? number : id,
     "jetway:call": message.callKey,
+    "jetway:answers": message.fields.answers,
     timeoutMs: number !== 0 ? Math.max(1, Math.ceil(deadline - now)) : undefined,
     data, // the last one: routers stop reading there
   });

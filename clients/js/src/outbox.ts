@@ -9,6 +9,8 @@ export interface Fields {
   inReplyTo?: Packed | number;
   headers?: Packed | undefined;
   error?: { code: string; message: string; at?: string; begun?: boolean; causeCode?: string };
+  /** In the answer to a hairpin: the flow and the number of the hairpin. */
+  answers?: [flow: string, number: number] | undefined;
   data?: Packed | undefined;
   /** Several one-way envelopes, in place of all other fields. */
   batch?: Batch;

@@ -15,8 +15,8 @@ import { Connection, ended, nameIn, unsent } from "./connection.js";
 import { type Arrived, readEnvelope } from "./envelope.js";
 import { describe, JetwayError } from "./error.js";
 import {
-  ACK, BACKLOG, CANCEL, ENVELOPE, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, kindOf, PING, PONG, RENEW, RESUME, RETURN,
-  TOPIC, WORK,
+  ACK, BACKLOG, CANCEL, ENVELOPE, FLOW, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, kindOf, PING, PONG, PROGRESS, RENEW,
+  RESUME, RETURN, SETTLED, SETTLES, TOPIC, WORK,
 } from "./frames.js";
 import type { Job, Service } from "./inbox.js";
 import { ANSWER_WAITS, type Call, type Message } from "./message.js";
@@ -24,6 +24,7 @@ import { decode, Packed } from "./msgpack.js";
 import { readReturned, type ReturnBody } from "./returned.js";
 import { type Answer, INBOX_FULL, Services, TO_LEAVE } from "./services.js";
 import { Topics } from "./topics.js";
+import { FAILED, type Unsettled } from "./unsettled.js";
 
 export type { Answer };
 
@@ -47,6 +48,11 @@ const SIGN_OF_LIFE = 1000; // how often the router gets one while the client doe
 // With these, a router says that it can't now, and not that it won't.
 const PASSING = ["shutdown", "silent", "overloaded"];
 
+function listIn(body: Uint8Array): unknown[] {
+  const value = decode(body);
+  return Array.isArray(value) ? value : [];
+}
+
 export class Protocol extends Connection {
   readonly topics = new Topics({
     report: (error) => this.host.refused(error),
@@ -68,13 +74,13 @@ export class Protocol extends Connection {
 
   /** Not reading is the only backpressure that an older router knows. Calls that wait for the router need to read on. */
   get reading(): boolean {
-    return this.hasBacklog || this.phase !== "up" || this.#services.inbox.bytes <= INBOX_FULL || this.#calls.asked.size > 0 || this.#calls.outbox.holds ||
-      this.pings.length > 0 || this.session.isStopping;
+    return this.hasBacklog || this.phase !== "up" || this.#services.inbox.bytes <= INBOX_FULL || this.#calls.asked.size > 0 ||
+      this.#calls.outbox.holds || this.pings.length > 0 || this.session.isStopping;
   }
 
   /** False if next() has nothing to return. */
   get hasOutput(): boolean {
-    return this.urgent.length > 0 || this.#calls.outbox.bytes > 0 || !this.discards.isEmpty || this.topics.hasOutput;
+    return this.urgent.length > 0 || this.#calls.outbox.bytes > 0 || !this.discards.isEmpty || this.topics.hasOutput || this.flows.isDue;
   }
 
   // What the program does
@@ -99,6 +105,16 @@ export class Protocol extends Connection {
     this.#services.isDeep ||= this.#services.inbox.bytes > 0;
     this.#begin(now);
     return message;
+  }
+
+  /** `done` is called when all earlier messages are settled, with the error of the first one that has failed. */
+  flushHandled(timeout: number, now: number, done: (error?: JetwayError) => void): void {
+    if (this.phase === "leaving" || this.phase === "closed") {
+      done(ended());
+    } else {
+      this.#calls.flush(now + timeout, done);
+      this.#settle(now);
+    }
   }
 
   /** Forgets a call. If it isn't being written yet, it never will be. */
@@ -187,16 +203,24 @@ export class Protocol extends Connection {
   opened(now: number): void {
     const { token, session, backlog, topics } = this.settings;
     this.#reader = new FrameReader(LONGEST_HELLO);
-    this.urgent.push(frame(HELLO, { protocol: [1], role: "service", services: [], token, calls: true, backlog: backlog && true, topics, session }));
+    this.urgent.push(frame(HELLO, { protocol: [1], role: "service", services: [], token, calls: true, backlog: backlog && true, topics,
+      flows: backlog && session && true, session }));
     this.enter("greeting", now + TO_CONNECT);
   }
 
   /** The bytes to write now: whole frames. Ask again after written(). */
   next(now: number): Uint8Array | undefined {
+    if (this.flows.isDue && this.phase !== "leaving") {
+      this.#report(now);
+    }
     const others = this.#wroteTopics || this.urgent.length > 0 ? this.#nextOthers(now) : undefined;
     const topics = others === undefined && this.topics.hasOutput ? this.topics.next(now) : undefined;
     this.#wroteTopics = topics !== undefined;
     return others ?? topics ?? this.#nextOthers(now);
+  }
+
+  #report(now: number): void {
+    this.urgent.push(frame(PROGRESS, this.flows.report(now)));
   }
 
   #nextOthers(now: number): Uint8Array | undefined {
@@ -222,6 +246,10 @@ export class Protocol extends Connection {
   /** The operating system has all that next() returned. */
   written(now: number): void {
     this.#calls.endSends();
+    if (this.flows.holds && this.urgent.length === 0) {
+      this.flows.written();
+      this.#services.releaseHeld();
+    }
     if (this.phase === "leaving" && this.urgent.length === 0) {
       this.host.finish();
     }
@@ -268,6 +296,9 @@ export class Protocol extends Connection {
     this.pings = [];
     this.#calls.writing = [];
     this.topics.lost(now);
+    this.flows.endConnection();
+    this.#services.releaseHeld();
+    this.due(this.unsettled.isEmpty ? Infinity : this.session.lostAt + ANSWER_WAITS);
     this.#calls.outbox.resumeAll();
     this.#calls.outbox.prepend(resent.filter((message) => this.#calls.messages.has(message)));
     this.due(this.session.graceEnds);
@@ -301,6 +332,13 @@ export class Protocol extends Connection {
       this.#calls.failWritten(this.why);
     }
     this.due(this.session.graceEnds);
+    if (this.address === "" && !this.unsettled.isEmpty && now >= this.session.lostAt + ANSWER_WAITS) {
+      this.unsettled.failAll(`no router was back within ${ANSWER_WAITS / 1000} s`);
+    } else if (this.address === "" && !this.unsettled.isEmpty) {
+      this.due(this.session.lostAt + ANSWER_WAITS);
+    }
+    this.flows.tick(now);
+    this.due(this.flows.dueAt);
     this.#calls.tick(now);
     this.#services.tick(now);
     this.#settle(now);
@@ -359,7 +397,7 @@ export class Protocol extends Connection {
   }
 
   #take({ kind, flags, hops, body }: Frame, now: number): void {
-    if (this.phase === "leaving" && kind !== RETURN) {
+    if (this.phase === "leaving" && kind !== RETURN && kind !== SETTLED) {
       return;
     }
     if (this.phase === "greeting" && kind !== HELLO && kind !== GOODBYE) {
@@ -369,6 +407,12 @@ export class Protocol extends Connection {
       this.urgent.push(frame(PONG, new Packed(body)));
     } else if (kind === ENVELOPE) {
       this.#arrive({ kind, flags, hops, body }, now);
+    } else if (kind === FLOW && this.flows.isOn) {
+      const [name, number, isShared] = listIn(body);
+      this.flows.start(String(name), Number(number), isShared === true);
+    } else if (kind === SETTLED && this.flows.isOn) {
+      this.unsettled.settle(listIn(body).filter((fate) => Array.isArray(fate)) as Parameters<Unsettled["settle"]>[0]);
+      this.flows.onSettled();
     } else if (kind === TOPIC) {
       this.topics.received(body);
     } else if (kind === WORK && this.session.isActive) {
@@ -462,13 +506,21 @@ export class Protocol extends Connection {
   #beginSession(hello: any, now: number): void {
     const session = this.session;
     const isContinued = session.isContinuedBy(hello);
+    const earlier = Number(hello?.earlier ?? 0);
     if (isContinued) {
-      this.#calls.sendMissed(Number(hello.received ?? Infinity));
+      // The router may have continued the session on a connection whose HELLO never came.
+      this.#calls.sendMissed(this.unsettled.isOn && earlier > 0 ? earlier - this.unsettled.earlier : Number(hello.received ?? Infinity));
     } else {
       this.#calls.failWritten("the next router has not continued the session");
       this.#services.inbox.attachments.forEach((attachment) => (attachment.live = false));
     }
     const cancels = session.begin(hello);
+    const hasFlows = session.isActive && hello?.flows === true;
+    this.unsettled.begin(hasFlows, earlier);
+    this.flows.beginConnection(hasFlows, !this.#hasConnected);
+    if (this.flows.isDue) { // before any ATTACH, so that the router can restore its flows
+      this.#report(now);
+    }
     if (session.isActive && this.#hasConnected) {
       this.urgent.push(this.#services.progress.firstReport(now, this.longest));
     }
@@ -485,7 +537,11 @@ export class Protocol extends Connection {
   }
 
   #returned(body: ReturnBody, now: number): void {
-    const message = body?.id == null ? readReturned(body, this.#services.inbox, now) : this.#calls.asked.get(body.id as number);
+    let mark: number | undefined;
+    if (typeof body?.number === "number") {
+      this.unsettled.take(body.number, body.number + 1, (kept) => { mark = kept.mark; });
+    }
+    const message = body?.id == null ? { ...readReturned(body, this.#services.inbox, now), mark } : this.#calls.asked.get(body.id as number);
     if (message === undefined) {
       return; // its call has ended
     }
@@ -503,6 +559,9 @@ export class Protocol extends Connection {
   // The end of everything that can change what is due.
   #settle(now: number): void {
     const shutdown = this.shutdown;
+    if (this.unsettled.flushes.size > 0) {
+      this.#calls.endFlushes(now);
+    }
     if (!this.reading) {
       this.due(this.#heard + SIGN_OF_LIFE);
     }
@@ -564,6 +623,10 @@ export class Protocol extends Connection {
       this.#end();
     } else {
       this.#reportDiscards();
+      if ((!this.unsettled.isEmpty && this.flows.close()) || this.flows.hasNews) {
+        this.#report(now);
+      }
+      this.flows.isDue = false;
       this.urgent.push(frame(GOODBYE, { code: "shutdown", message: "the client ends" }));
       this.enter("leaving", now + TO_LEAVE);
     }
@@ -585,10 +648,16 @@ export class Protocol extends Connection {
   // Envelopes from the router
 
   #arrive(frame: Frame, now: number): void {
+    const place = (frame.flags & SETTLES) !== 0 ? this.flows.arrive(now) : undefined;
     let arrived: Arrived;
     try {
       arrived = readEnvelope(frame);
+      arrived.place = place;
     } catch {
+      if (place !== undefined) {
+        this.flows.finish(place, now, FAILED, { code: "bad-envelope", message: "it can't be read", notRun: true });
+        this.due(this.flows.dueAt);
+      }
       this.host.warn("malformed", "dropped an envelope that can't be read");
       this.discards.add({ service: nameIn(this.address), code: "bad-envelope", message: "it can't be read" });
       return;

@@ -6,7 +6,7 @@ import { type Message, reply } from "./message.js";
 import { Packed, Reader } from "./msgpack.js";
 
 /** The body of a RETURN, before it is checked. */
-export type ReturnBody = { destination?: unknown; id?: unknown; count?: unknown; entries?: unknown } | null;
+export type ReturnBody = { destination?: unknown; id?: unknown; count?: unknown; entries?: unknown; number?: unknown } | null;
 
 /** Throws JetwayError `bad-frame` or `bad-data`. */
 export function readReturned(body: ReturnBody, inbox: Inbox, now: number): Message {

@@ -4,12 +4,14 @@ import { type Calls, MiB, packTrace } from "./calls.js";
 import { type Connection, ended, nameIn } from "./connection.js";
 import { type Arrived, isOneWay, wantsAnswer } from "./envelope.js";
 import type { JetwayError } from "./error.js";
+import { type FateError, HAIRPINS, MESSAGES } from "./flows.js";
 import { ATTACH, DETACH, frame } from "./frames.js";
 import { type Attachment, Inbox, type Job, type Service } from "./inbox.js";
 import { MAP_HEADER } from "./items.js";
 import { reply } from "./message.js";
 import type { Fields } from "./outbox.js";
 import { Progress, recordOf } from "./progress.js";
+import { FAILED, HANDLED, RAISED, RELEASED } from "./unsettled.js";
 
 const MOST_ANSWERS = 8 * MiB; // that wait for a connection or a RESUME: then their handlers wait
 export const INBOX_FULL = 8 * MiB; // then the client stops reading from an older router, if it can,
@@ -18,7 +20,10 @@ const LONG_WAIT = 5000; // of an envelope for its handler
 const LONG_WORK = 60_000; // of a handler
 export const TO_LEAVE = 1000;
 
-export type Answer = Pick<Fields, "data" | "error" | "headers">;
+export interface Answer extends Pick<Fields, "data" | "error" | "headers" | "answers"> {
+  /** The error is the library's own, from a message that the handler has sent. */
+  isFromSend?: boolean;
+}
 
 /** Attaches names, begins as many handlers as each allows, and gives their answers to Calls. */
 export class Services {
@@ -27,6 +32,7 @@ export class Services {
   isDeep = false; // programs that make calls have always had room for a longer backlog
   readonly #connection: Connection;
   readonly #calls: Calls;
+  #held: Job[] = []; // they begin when the router has heard of them
 
   constructor(connection: Connection, calls: Calls) {
     this.#connection = connection;
@@ -104,12 +110,16 @@ export class Services {
   deliver(arrived: Arrived, size: number, now: number): void {
     const { envelope } = arrived;
     const attachment = this.inbox.find(envelope.destination);
+    if (arrived.place !== undefined) {
+      arrived.place.flow.marks |= isOneWay(arrived) ? MESSAGES : HAIRPINS;
+    }
     if (envelope.error !== undefined && envelope.inReplyTo === undefined && envelope.source.startsWith("router@")) {
       this.#connection.host.refused(envelope.error);  // it is about an answer, so no handler can do anything
     } else if (attachment === undefined) {
       this.discard(arrived, { code: "no-instance", message: `${envelope.destination} is not served here` }, now);
     } else if (this.#connection.shutdown.hasGivenUp) {
-      this.#connection.shutdown.deadline = this.#connection.pings.length > 0 ? now + TO_LEAVE : this.#connection.shutdown.deadline; // the router's queue still arrives
+      const { pings, shutdown } = this.#connection;
+      shutdown.deadline = pings.length > 0 ? now + TO_LEAVE : shutdown.deadline; // the router's queue still arrives
       this.discard(arrived, { code: "no-instance", message: `${attachment.service.name} has ended` }, now, attachment);
     } else if (this.inbox.bytes > INBOX_REFUSES && !this.#connection.hasBacklog) {
       const message = `${INBOX_REFUSES / MiB} MiB wait for ${attachment.service.name} already`;
@@ -149,14 +159,54 @@ export class Services {
       ++attachment.running;
       this.inbox.jobs.add(job);
       this.#connection.due(now + LONG_WORK);
-      service.handle(job);
+      const { flows } = this.#connection;
+      const { place } = job.arrived;
+      if (place !== undefined) {
+        flows.begin(place, attachment.waiting.hasSetAside);
+      }
+      if (this.#held.length > 0 || (flows.holds && place !== undefined)) {
+        this.#held.push(job);
+      } else {
+        service.handle(job);
+      }
     }
+  }
+
+  releaseHeld(): void {
+    for (const job of this.#connection.flows.holds ? [] : this.#held.splice(0)) {
+      job.at.service.handle(job);
+    }
+  }
+
+  #endInFlow({ place }: Arrived, now: number, kind?: number, error?: FateError): void {
+    if (place !== undefined) {
+      this.#connection.flows.finish(place, now, kind, error);
+      this.#connection.due(this.#connection.flows.dueAt);
+    }
+  }
+
+  // Returns the answer with which the router settles a hairpin.
+  #endHandled(arrived: Arrived, answer: Answer, now: number): Answer {
+    const { error } = answer;
+    const { place } = arrived;
+    if (error === undefined) {
+      this.#endInFlow(arrived, now, HANDLED);
+      return place === undefined || isOneWay(arrived) ? answer : { ...answer, answers: [place.flow.name, place.number] };
+    }
+    if (answer.isFromSend && isOneWay(arrived)) {
+      const message = `its handler could not pass it on: ${error.code}: ${error.message}`;
+      this.#endInFlow(arrived, now, FAILED, { code: "link-lost", message, begun: true });
+    } else {
+      this.#endInFlow(arrived, now, RAISED, { code: error.code, message: error.message.slice(0, 400), begun: true });
+    }
+    return answer;
   }
 
   // True if its answer would join those that wait.
   #lacksRoomFor(arrived: Arrived, now: number): boolean {
     const asker = arrived.envelope.replyTo ?? arrived.envelope.source;
-    return wantsAnswer(arrived) && (this.#connection.phase !== "up" || (this.#calls.outbox.hasWaitingFor(asker) && !this.#calls.outbox.isStalledCaller(asker, now)));
+    const { outbox } = this.#calls;
+    return wantsAnswer(arrived) && (this.#connection.phase !== "up" || (outbox.hasWaitingFor(asker) && !outbox.isStalledCaller(asker, now)));
   }
 
   /** Returns false if the job was answered already, as the client ends. */
@@ -169,7 +219,7 @@ export class Services {
     if (unreceived?.code === "bad-data") {
       this.discard(job.arrived, { code: unreceived.code, message: unreceived.message }, now, job.at, job.arrivedAt);
     } else {
-      this.#answer(job.arrived, answer, now, job.at, job.arrivedAt);
+      this.#answer(job.arrived, this.#endHandled(job.arrived, answer, now), now, job.at, job.arrivedAt);
       if (unreceived !== undefined) {
         this.#connection.discards.add({ service: job.at.service.name, code: "failed" });
       }
@@ -214,6 +264,10 @@ export class Services {
     for (const line of this.#connection.shutdown.giveUp(this.progress.unanswered(), now, now + TO_LEAVE)) {
       this.#connection.host.warnAlways(line);
     }
+    for (const job of this.#held.splice(0)) {
+      this.inbox.jobs.delete(job);
+      this.discard(job.arrived, { code: "no-instance", message: `${job.at.service.name} has ended` }, now, job.at, job.arrivedAt);
+    }
     for (const attachment of this.inbox.attachments.values()) {
       for (let next = this.inbox.shift(attachment); next !== undefined; next = this.inbox.shift(attachment)) {
         this.discard(next.arrived, { code: "no-instance", message: `${attachment.service.name} has ended` }, now, attachment, next.since);
@@ -233,8 +287,13 @@ export class Services {
     const service = at?.service.name ?? nameIn(envelope.destination);
     if (arrived.ticket === undefined) { // a stream tells its caller, and is counted
       this.#connection.discards.add({ service, source: envelope.source, code: error.begun ? "link-lost" : error.code, message: error.message,
-        notify: isOneWay(arrived) && envelope.error === undefined });
+        notify: isOneWay(arrived) && envelope.error === undefined && arrived.place === undefined });
     }
+    if (arrived.place !== undefined && at !== undefined && error.code === "no-instance" && !error.begun) {
+      this.#endInFlow(arrived, now, RELEASED); // another instance gets it
+      return;
+    }
+    this.#endInFlow(arrived, now, FAILED, { code: error.begun ? "link-lost" : error.code, message: error.message, notRun: !error.begun });
     if (arrivedAt === undefined && isOneWay(arrived)) {
       this.#connection.host.warn("discarded", `discarded a message from ${envelope.source} to ${service}: ${error.code}: ${error.message}`);
     }
@@ -247,7 +306,8 @@ export class Services {
       return;
     }
     const { envelope: { replyTo, source }, id, trace } = arrived;
-    const fields = { inReplyTo: id ?? 0, headers: answer.headers ?? packTrace(trace), data: answer.data, error: answer.error };
+    const fields = { inReplyTo: id ?? 0, headers: answer.headers ?? packTrace(trace), data: answer.data, error: answer.error,
+      answers: answer.answers };
     const message = reply(replyTo ?? source, fields, now, from, from && recordOf(from.service.name, arrived, arrivedAt), trace);
     // #start() bounds the answers of handlers, except those to a stalled caller.
     const most = this.#calls.outbox.isStalledCaller(message.destination, now) ? MOST_ANSWERS : answer.error ? INBOX_REFUSES : Infinity;

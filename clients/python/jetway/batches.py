@@ -22,8 +22,8 @@ class SendBatch(NamedTuple):
         """By how much the `length` of a frame exceeds its item."""
         return AFTER_LENGTH + len(self.head)
 
-    def frames(self) -> bytes:
-        heads = {size: HEADER.pack(self.overhead + size, ENVELOPE, 0, 0, 0) + self.head
+    def frames(self, flags: int = 0) -> bytes:
+        heads = {size: HEADER.pack(self.overhead + size, ENVELOPE, flags, 0, 0) + self.head
                  for size in set(map(len, self.items))}
         return b"".join([heads[len(item)] + item for item in self.items])
 

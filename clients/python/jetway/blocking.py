@@ -137,7 +137,7 @@ class Client:
 
     def send(self, destination: str, data: Any = None, *, reply_to: Optional[str] = None, id: Any = None,
              headers: Optional[Dict[str, str]] = None, timeout: Optional[float] = None) -> None:
-        """Sends one way. Returns when the operating system has the bytes: use request() to know that it arrived.
+        """Sends one way. Returns when the operating system has the bytes: flush(handled=True) waits for the handler.
 
         With `reply_to`, the answer goes to that service. `id` comes back in its `in_reply_to`.
         """
@@ -183,9 +183,18 @@ class Client:
         if engine is not None:
             batch.renew(time.monotonic())
 
-    def flush(self, timeout: Optional[float] = None) -> None:
-        """Waits until the router has handled all that was published."""
-        self._call(pubsub.syncing(FLUSH, self._client.timeout if timeout is None else timeout))
+    def flush(self, timeout: Optional[float] = None, *, handled: bool = False) -> None:
+        """Waits until the router has all that was published.
+
+        With `handled`, it also waits until handlers have finished all that was sent. It then raises the error of the
+        first message that has failed since the last such flush, also by its handler's exception.
+        """
+        seconds = self._client.timeout if timeout is None else timeout
+        deadline, engine = time.monotonic() + seconds, self._client._engine
+        if not handled or (engine is not None and engine.core.topics.is_used):
+            self._call(pubsub.syncing(FLUSH, seconds))
+        if handled:
+            self._call(lambda engine, waiter: engine.core.flush_handled(deadline, waiter))
 
     def subscribe(self, filter: str, *, latest: bool = False, direct: bool = False, ahead: int = 0) -> Subscription:
         """Subscribes to topics. After the name, `*` in the filter matches one part, and a final `**` the rest.

@@ -8,10 +8,11 @@ from typing import Any
 
 from . import trace
 from .batches import SendBatch
-from .connection import FOREVER, Connection, Problem
+from .connection import FOREVER, Connection, Failed, Problem
 from .holds import Hold
-from .messages import AFTER_LENGTH, DATA_KEY, ENVELOPE, HEADER, NIL, Envelope, JetwayError, as_sent, not_run
-from .records import ANSWER, GATHER, REQUEST, SEND, SERVE, Call, Origin, Service
+from .messages import (AFTER_LENGTH, ANSWERS_KEY, DATA_KEY, ENVELOPE, HEADER, NIL, SETTLES, Envelope, JetwayError,
+                       as_sent, from_send, not_run)
+from .records import ANSWER, GATHER, REQUEST, SEND, SERVE, SETTLE, Call, Origin, Service
 
 ANSWER_WAITS = 30.0         # seconds that an answer waits for the progress of a held asker, or for the router
 MOST_ANSWERS = 8 << 20      # bytes of answers that wait: then their handlers do
@@ -55,6 +56,25 @@ class Calls:
                 self._connection.at(call.deadline, self.expired, call)
             return True
         return False
+
+    def flush(self, call: Call) -> Call:
+        if self.may_begin(call):
+            self._connection.unsettled.watch(call)
+            self.end_flushes()
+        return call
+
+    def end_flushes(self) -> None:
+        """Ends those whose messages are all settled."""
+        unsettled = self._connection.unsettled
+        for flush in list(unsettled.flushes):
+            if not (unsettled.has_before(flush) or
+                    any(0 < call.mark < flush.number for call in (*self.unwritten(), *self.writing) if call.open)):
+                flush.error, flush.result = flush.result and from_send(flush.result), None
+                unsettled.unwatch(flush)
+                self.end(flush)
+
+    def flags_of(self, call: Call) -> int:
+        return SETTLES if call.mark and self._connection.unsettled.is_on else 0
 
     def write_ready(self, parts: list[bytes], now: float) -> None:
         size = 0
@@ -114,7 +134,8 @@ class Calls:
         if length > self._connection.max_frame:
             self._too_large(call, length, now)
             return 0
-        parts += (HEADER.pack(length, ENVELOPE, 0, 0, 0), bytes((head[0] + 1,)), head[1:], DATA_KEY, call.data)
+        parts += (HEADER.pack(length, ENVELOPE, self.flags_of(call), 0, 0), bytes((head[0] + 1,)), head[1:], DATA_KEY,
+                  call.data)
         asks = call.kind is REQUEST or call.kind is GATHER
         if asks:
             self.asked[call.number] = call
@@ -127,6 +148,8 @@ class Calls:
         if (length := batch.overhead + max(map(len, batch.items))) > self._connection.max_frame:
             self._too_large(call, length, now)
             return 0
+        if call.data[5] != self.flags_of(call):  # it was made for another connection
+            call.data = batch.frames(self.flags_of(call))
         parts.append(call.data)
         if self._connection.session.is_active:
             self._connection.session.keep_all(call, batch.items, batch.overhead)
@@ -163,6 +186,8 @@ class Calls:
                 self._connection.at(renewed, self.expired, call)
             elif waiting:
                 self.give_up(call, "it takes nothing" if self._connection.address else "no router was back in time")
+        elif call.kind is SETTLE:
+            self.fail(call, "timeout", "not all messages were handled in time")
         elif not self._connection.address and (waiting or call.kind is SERVE):
             self.fail(call, "no-router", self._connection.why)
         elif waiting and ("*" in self.held or self._connection.restart.is_under_way):
@@ -178,8 +203,11 @@ class Calls:
     def fail(self, call: Call, code: str, message: str) -> None:
         if call.open:
             call.error = JetwayError(code, message)
+            if call.kind is SEND or call.kind is SETTLE:
+                from_send(call.error)
             if code not in ("link-lost", "timeout"):
-                is_written = call.queue is None and (call.number in self.asked or call in self.writing)
+                is_written = call.queue is None and (call.number in self.asked or call in self.writing or
+                                                     call.kind is SETTLE)
                 (as_sent if is_written else not_run)(call.error)
             self.unqueue(call)
             self.end(call)
@@ -193,21 +221,26 @@ class Calls:
 
     def give_up(self, call: Call, why: str) -> None:
         """Drops an answer, or a one-way envelope that was to be sent again."""
+        data = call.data
         self.unqueue(call)
         self.end(call)
         is_answer = "inReplyTo" in call.fields
         if is_answer:
             service = call.waiter.name if call.waiter else self._connection.address.partition("@")[0]
             source = call.origin[3] if call.origin else ""
-            self._connection.discards.add(service, source, "link-lost",
-                                          f"an answer of `{service}` to {call.destination} was dropped: {why}",
-                                          source != call.destination, call.destination)  # a caller has its timeout
+            text = f"an answer of `{service}` to {call.destination} was dropped: {why}"
+            link = call.fields.get(ANSWERS_KEY)
+            is_told = (self._connection.flows.lose_answer(link[0], link[1], text) if link
+                       else source == call.destination)  # a caller has its timeout
+            self._connection.discards.add(service, source, "link-lost", text, not is_told, call.destination)
         if is_answer and (self._connection.address or not self._connection.session.is_active):
             self._connection.note("warning", "answer", f"an answer to {call.destination} was dropped: {why}")
         else:
             error = JetwayError("link-lost", f"{'an answer' if is_answer else 'a one-way envelope'} was lost: {why}")
             error.destination = call.destination
-            self._connection.events.append(Problem(error))
+            if call.mark:
+                self._connection.unsettled.note(call, error)
+            self._connection.events.append(Failed(error, [(call, data)]) if call.mark else Problem(error))
 
     def make_ready(self, calls: list[Call]) -> None:
         self.ready = OrderedDict((call.number, call) for call in calls)
@@ -227,6 +260,8 @@ class Calls:
                 self.answer_bytes -= len(call.data) + ANSWER_OVERHEAD
         elif call.kind is SERVE:
             self.on_serve_ended(call)
+        elif call in self._connection.unsettled.flushes:
+            self._connection.unsettled.unwatch(call)
         else:
             self.asked.pop(call.number, None)
 
@@ -256,7 +291,7 @@ class Calls:
             self.give_up(call, "the client was closed")
 
     def close(self) -> None:
-        for call in [*self.asked.values(), *self.writing, *self.unwritten()]:
+        for call in [*self.asked.values(), *self.writing, *self.unwritten(), *self._connection.unsettled.flushes]:
             if call.kind is not ANSWER:
                 self.fail(call, "closed", "the client was closed")
             elif call.queue is not None:
@@ -333,7 +368,8 @@ class Calls:
                 self.ask_again(call, self._connection.restart.untaken)
             elif call.error is None:  # otherwise its caller has heard that it failed
                 service = call.waiter if call.kind is ANSWER else None
-                self.send_again(call.fields, data, service, call.origin, self._connection.restart.untaken, now)
+                self.send_again(call.fields, data, service, call.origin, self._connection.restart.untaken, now,
+                                call.mark)
         if forgotten:
             self._connection.events.append(Problem(JetwayError(
                 "link-lost", f"the router has not taken {forgotten} envelopes that the client no longer keeps")))
@@ -344,8 +380,8 @@ class Calls:
             queue[number], call.queue = call, queue
 
     def send_again(self, fields: dict[str, Any], data: bytes, service: Service | None, origin: Origin | None,
-                   queue: OrderedDict[int, Call], now: float) -> None:
+                   queue: OrderedDict[int, Call], now: float, mark: int = 0) -> None:
         number = next(self._connection.numbers)
         call = Call(ANSWER, number, fields["destination"], fields, data, now + ANSWER_WAITS, service)
-        call.trace, call.origin = None, origin
+        call.trace, call.origin, call.mark = None, origin, mark
         self._enqueue_answer(call, queue)

@@ -138,7 +138,7 @@ class Client:
 
     async def send(self, destination: str, data: Any = None, *, reply_to: Optional[str] = None, id: Any = None,
                    headers: Optional[Headers] = None, timeout: Optional[float] = None) -> None:
-        """Sends one way. Returns when the operating system has the bytes: use request() to know that it arrived.
+        """Sends one way. Returns when the operating system has the bytes: flush(handled=True) waits for the handler.
 
         With `reply_to`, the answer goes to that service. `id` comes back in its `in_reply_to`.
         """
@@ -185,9 +185,19 @@ class Client:
         await asyncio.sleep(0)  # a task that only publishes must not keep the client from reading
         batch.renew(time.monotonic())
 
-    async def flush(self, timeout: Optional[float] = None) -> None:
-        """Waits until the router has handled all that was published."""
-        await pubsub.call_on_loop(self.engine(), pubsub.syncing(FLUSH, self.timeout if timeout is None else timeout))
+    async def flush(self, timeout: Optional[float] = None, *, handled: bool = False) -> None:
+        """Waits until the router has all that was published.
+
+        With `handled`, it also waits until handlers have finished all that was sent. It then raises the error of the
+        first message that has failed since the last such flush, also by its handler's exception.
+        """
+        engine, seconds = self.engine(), self.timeout if timeout is None else timeout
+        deadline = time.monotonic() + seconds
+        if not handled or engine.core.topics.is_used:
+            await pubsub.call_on_loop(engine, pubsub.syncing(FLUSH, seconds))
+        if handled:
+            waiter = engine.loop.create_future()
+            await self._end(engine.core.flush_handled(deadline, waiter), waiter)
 
     def subscribe(self, filter: str, *, latest: bool = False, direct: bool = False, ahead: int = 0) -> Subscription:
         """Subscribes to topics. After the name, `*` in the filter matches one part, and a final `**` the rest.

@@ -11,10 +11,12 @@ from typing import Any, NamedTuple, Union
 import msgpack
 
 from .discards import Discards
+from .flows import Flows
 from .messages import MAX_FRAME, PING, JetwayError, frame
 from .records import Call, Job, Service
 from .restart import Restart
 from .session import Session
+from .unsettled import Kept, Unsettled
 
 FOREVER = float("inf")
 
@@ -44,6 +46,12 @@ class Problem(NamedTuple):
     error: JetwayError
 
 
+class Failed(NamedTuple):
+    """An event: these messages have failed, after their calls have ended."""
+    error: JetwayError
+    messages: list[Kept]
+
+
 class Note(NamedTuple):
     """An event for the log. Those of one `kind` say the same."""
     level: str
@@ -51,7 +59,7 @@ class Note(NamedTuple):
     text: str
 
 
-Event = Union[Call, Job, Connected, HangUp, GiveUp, Cancelled, Problem, Note]
+Event = Union[Call, Job, Connected, HangUp, GiveUp, Cancelled, Problem, Failed, Note]
 
 
 class Connection:
@@ -65,7 +73,9 @@ class Connection:
         self.max_frame = MAX_FRAME
         self.why = "not connected yet"
         self.refusal: JetwayError | None = None  # in place of a HELLO, on the connection before
-        self.session = Session(has_session)
+        self.unsettled = Unsettled(lambda error, messages: self.events.append(Failed(error, messages)))
+        self.flows = Flows()
+        self.session = Session(has_session, self.unsettled)
         self.restart = Restart()
 
         self.out_of_time = False        # the drain has given up the jobs

@@ -26,10 +26,12 @@ from .defaults import own_values
 from .find_router import Address, local_router, tls_of_environment
 from .lease import Lease
 from .messages import cancellation_of, error_fields, explain, trace_of
-from .protocol import Call, Cancelled, Connected, Envelope, GiveUp, HangUp, JetwayError, Job, Note, Problem, Protocol
+from .protocol import (Call, Cancelled, Connected, Envelope, Failed, GiveUp, HangUp, JetwayError, Job, Note, Problem,
+                       Protocol)
 from .records import OF_TOPICS, Service, is_one_way
 from .subscriber import Subscriber
 from .tasks import start_task, with_timeout
+from .unsettled import Failures
 
 logger = logging.getLogger("jetway")
 
@@ -75,6 +77,7 @@ class Engine:
         self._latest: Optional[Service] = None  # whose handler began last
         self._beat: Optional[asyncio.TimerHandle] = None  # while handlers work: finds out whether the loop does, too
         self._callbacks: Deque[List[Any]] = deque()  # a function, its argument, and how often to call it
+        self._failures = Failures()     # while it has any, it is an argument in `_callbacks`
         self._calling_back: Optional[asyncio.Task[None]] = None
 
         self._stream: Optional[_Stream] = None
@@ -180,6 +183,8 @@ class Engine:
             about = f" (to {event.error.destination})" if event.error.destination else ""
             self._log(logging.WARNING, f"problem {event.error.code}", f"{event.error}{about}")
             self._call_back(self._on_error, event.error)
+        elif isinstance(event, Failed):
+            self._report_failed(event)
         elif isinstance(event, Note):
             self._log(LEVELS[event.level], event.kind, event.text)
         elif isinstance(event, HangUp):
@@ -329,6 +334,7 @@ class Engine:
             self._beat.cancel()
         if self._calling_back is not None and any(function is self._on_error for function, *_ in self._callbacks):
             self._timer = self.loop.call_later(LAST_CALLBACKS, self._calling_back.cancel)
+            self.loop.call_later(LAST_CALLBACKS / 2, setattr, self._failures, "merges", True)
             self._calling_back.add_done_callback(lambda _: self._end_threads())
         else:
             self._end_threads()
@@ -465,11 +471,26 @@ class Engine:
         if self._calling_back is None or self._calling_back.done():
             self._calling_back = start_task(self.loop, self._call_all_back())
 
+    def _report_failed(self, failed: Failed) -> None:
+        error, count = failed.error, len(failed.messages)
+        self._log(logging.WARNING, f"problem {error.code}", f"{error} (to {failed.messages[0][0].destination})" +
+                  (f", for {count} messages" if count > 1 else ""))
+        if self._on_error is not None:
+            if not self._failures:
+                self._callbacks.append([self._on_error, self._failures, 1])
+            self._failures.add(error, failed.messages)
+            if self._calling_back is None or self._calling_back.done():
+                self._calling_back = start_task(self.loop, self._call_all_back())
+
     async def _call_all_back(self) -> None:
         while self._callbacks:
             function, argument, count = self._callbacks.popleft()
             if count > 1:
                 self._callbacks.appendleft([function, copy.copy(argument), count - 1])
+            elif argument is self._failures:
+                argument = self._failures.take()
+                if self._failures:
+                    self._callbacks.append([function, self._failures, 1])
             try:
                 await self._run(function, argument)
             except Exception as error:

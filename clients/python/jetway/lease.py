@@ -21,10 +21,10 @@ from typing import Any
 import msgpack
 
 from . import forks, trace
-from .messages import (AFTER_LENGTH, CALL_KEY, DATA_KEY, ENVELOPE, HEADER, Envelope, Reply, UnreadableData,
+from .messages import (AFTER_LENGTH, CALL_KEY, DATA_KEY, ENVELOPE, HEADER, SETTLES, Envelope, Reply, UnreadableData,
                        read_envelope, trace_of)
 from .protocol import Protocol
-from .records import ANSWER, REQUEST, SEND, Call, Service, answer_fields, origin_of, wants_answer
+from .records import ANSWER, REQUEST, SEND, Call, Service, answer_fields, as_message, origin_of, wants_answer
 from .session import Written
 
 POLL_TIMEOUT_MS = 2  # then a caller gives the socket back, and a handler's thread checks whether its lease has ended
@@ -88,10 +88,11 @@ class Lease:
         if "id" in fields or "replyTo" in fields:
             fields[CALL_KEY] = self._core.key_offset + number
         packed = self._pack(data)
-        frame = self._frame(fields, packed)
+        call = Call(kind, number, fields["destination"], fields, packed, time.monotonic() + timeout, waiter)
+        settles = kind is SEND and as_message(call).mark and self._core.unsettled.is_on
+        frame = self._frame(fields, packed, SETTLES if settles else 0)
         if not frame or self._poller.poll(0):  # the router may have said HOLD or GOODBYE
             return None
-        call = Call(kind, number, fields["destination"], fields, packed, time.monotonic() + timeout, waiter)
         exchange = Exchange(call, frame)
         self._exchanges.append(exchange)
         if self._has_session:
@@ -153,13 +154,14 @@ class Lease:
                 raise
             self._socket_lock.release()
 
-    def _frame(self, fields: dict[str, Any], packed: bytes) -> bytes:
+    def _frame(self, fields: dict[str, Any], packed: bytes, flags: int = 0) -> bytes:
         """Empty if the router wouldn't take it."""
         head = self._pack(fields)
         length = AFTER_LENGTH + len(head) + len(DATA_KEY) + len(packed)
         if length > self._core.max_frame:
             return b""
-        return b"".join((HEADER.pack(length, ENVELOPE, 0, 0, 0), bytes((head[0] + 1,)), head[1:], DATA_KEY, packed))
+        header = HEADER.pack(length, ENVELOPE, flags, 0, 0)
+        return b"".join((header, bytes((head[0] + 1,)), head[1:], DATA_KEY, packed))
 
     def _read_answer(self, exchange: Exchange) -> Envelope | None:
         if self._poller.poll(POLL_TIMEOUT_MS):
@@ -232,11 +234,11 @@ class Lease:
 
 
 def _split_envelopes(data: bytes) -> list[bytes]:
-    """The frames in these bytes, if all are whole envelopes."""
+    """The frames in these bytes, if all are whole envelopes, and the router wants no report on any."""
     frames, at = [], 0
     while at + HEADER.size < len(data):
-        length, kind, _, _, pin = HEADER.unpack_from(data, at)
-        if kind != ENVELOPE or pin != 0 or length <= AFTER_LENGTH:
+        length, kind, flags, _, pin = HEADER.unpack_from(data, at)
+        if kind != ENVELOPE or flags & SETTLES or pin != 0 or length <= AFTER_LENGTH:
             return []
         frames.append(data[at:at + 4 + length])
         at += 4 + length

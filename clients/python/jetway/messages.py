@@ -14,7 +14,8 @@ from .cancellation import Cancellation
 
 (HELLO, ENVELOPE, ANNOUNCE, ACK, PING, PONG, ATTACH, DETACH, HOLD, RESUME, GOODBYE, STREAM, DATA, END) = range(1, 15)
 CANCEL, VALUE, WORK, RETURN, BACKLOG, DISCARD, TOPIC, RENEW = 18, 19, 20, 21, 23, 24, 25, 26
-POSSIBLE_DUPLICATE = 4            # a flag
+SETTLED, FLOW, PROGRESS = 27, 28, 29
+POSSIBLE_DUPLICATE, SETTLES = 4, 128  # flags
 
 HEADER = struct.Struct(">IBBBB")  # length, kind, flags, hops, size of the pin
 AFTER_LENGTH = HEADER.size - 4    # `length` counts what follows itself
@@ -23,6 +24,7 @@ DETAIL_SIZE_MAX = 4096
 NIL = b"\xc0"
 DATA_KEY = b"\xa4data"
 CALL_KEY = "jetway:call"          # stands for `id` in the call's id
+ANSWERS_KEY = "jetway:answers"    # in a hairpin's answer: the place of the hairpin in its flow
 MAP_HEADER = "jetway:map"
 NOT_RUN_CODES = ("no-route", "no-instance", "no-router", "overloaded", "forbidden", "forbidden-source", "too-large",
                  "bad-envelope", "hop-limit", "unsupported", "closed")  # without `begun`, they promise a safe retry
@@ -36,6 +38,7 @@ class JetwayError(Exception):
     `may_have_run` is false only if no handler has got the call, or ever will. Then a retry is safe.
     `begun` is true if a handler has or may have begun, whatever the code.
     A worker with `tracebacks` adds its `host`, and the traceback as `detail`. In a map, `index` is that of the item.
+    In `on_error`, `envelopes` has the messages that have failed, and `count` says how many they are.
     """
 
     begun = False
@@ -43,6 +46,8 @@ class JetwayError(Exception):
     host: Any = ""  # a subclass may have attributes of its own with these names
     detail: Any = ""
     index: Any = None
+    count: Any = 1
+    envelopes: Any = ()
 
     def __init__(self, code: str, message: str = "") -> None:
         super().__init__(code, message)
@@ -57,6 +62,12 @@ class JetwayError(Exception):
 
 def not_run(error: JetwayError) -> JetwayError:
     error.may_have_run = False
+    return error
+
+
+def from_send(error: JetwayError) -> JetwayError:
+    """If this error escapes a handler, the handler has failed to pass its message on."""
+    vars(error)["_is_from_send"] = True
     return error
 
 
@@ -308,6 +319,10 @@ def _error(value: Any, source: str) -> Optional[JetwayError]:
     if fields.get("host") is not None:
         explain(error, _text(fields["host"]), _text(fields.get("detail")))
     return error
+
+
+def error_in(fields: Any, source: str) -> JetwayError:
+    return _error(fields, source) or JetwayError("failed")
 
 
 def _envelope(fields: Any, flags: int, now: float = 0.0) -> Envelope:

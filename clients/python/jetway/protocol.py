@@ -20,23 +20,23 @@ from typing import Any, Callable, Dict, List, Optional, Sequence
 
 from .batches import SendBatch
 from .calls import ANSWER_WAITS, Calls
-from .connection import FOREVER, Cancelled, Connected, Connection, GiveUp, HangUp, Note, Problem
-from .messages import (ACK, BACKLOG, CALL_KEY, CANCEL, DETACH, ENVELOPE, GOODBYE, HELLO, HOLD, MAX_FRAME, NIL, PING,
-                       PONG, RENEW, RESUME, RETURN, TOPIC, WORK, Envelope, Frame, FrameReader, JetwayError, Reply,
-                       UnreadableData, cancellation_of, frame, read_envelope, unpack)
-from .records import ANSWER, GATHER, OF_TOPICS, REQUEST, SEND, Call, Job, Service
+from .connection import FOREVER, Cancelled, Connected, Connection, Failed, GiveUp, HangUp, Note, Problem
+from .messages import (ACK, BACKLOG, CALL_KEY, CANCEL, DETACH, ENVELOPE, FLOW, GOODBYE, HELLO, HOLD, MAX_FRAME, NIL,
+                       PING, PONG, PROGRESS, RENEW, RESUME, RETURN, SETTLED, SETTLES, TOPIC, WORK, Envelope, Frame,
+                       FrameReader, JetwayError, Reply, UnreadableData, cancellation_of, frame, read_envelope, unpack)
+from .records import ANSWER, GATHER, OF_TOPICS, REQUEST, SEND, SETTLE, Call, Job, Service, as_message
 from .restart import REDIAL_PAUSE, RESTART_WAITS, envelope_in
 from .services import INBOX_FULL, LONG_WAIT, Services, checked_headers
 from .topics import Topics
 
 __all__ = ["Call", "Connected", "Core", "Envelope", "Frame", "FrameReader", "GiveUp", "HangUp", "JetwayError", "Job",
-           "Cancelled", "LONG_WAIT", "Note", "Problem", "Protocol", "Reply", "checked_headers", "FOREVER", "frame",
+           "Cancelled", "Failed", "LONG_WAIT", "Note", "Problem", "Protocol", "Reply", "checked_headers", "FOREVER", "frame",
            "read_envelope", "unpack"]
 
 GREETING = 5.0              # seconds for the router's HELLO
 SILENCE_ASKS = 5.0          # over a network: PING after so many seconds of silence, and
 SILENCE_ENDS = 15.0         # drop the connection after these
-SETTLED = 5.0               # a connection that has lived so long was good: the next attempt is at once
+PROVEN = 5.0                # a connection that has lived so long was good: the next attempt is at once
 FIRST_PAUSE = 0.1           # between later attempts; doubled each time
 LONGEST_PAUSE = 1.0
 LONGEST_NETWORK_PAUSE = 5.0
@@ -120,16 +120,21 @@ class Protocol(Connection):
         if headers:
             fields["headers"] = checked_headers(headers)
         self.pack(fields)  # raises an error now and not when it is written
-        return self._send(Call(SEND, next(self.numbers), destination, fields, self.pack(data), deadline, waiter))
+        call = Call(SEND, next(self.numbers), destination, fields, self.pack(data), deadline, waiter)
+        return self._send(as_message(call))
 
     def send_many(self, batch: SendBatch, deadline: float, waiter: Any = None) -> Call:
         """The same for several envelopes. A HOLD lets all of them go, or none."""
         if not batch.items:
             return self.wait_for_router(deadline, waiter)
         fields = batch.fields
-        call = Call(SEND, next(self.numbers), fields["destination"], fields, batch.frames(), deadline, waiter)
-        call.batch, call.count = batch, len(batch.items)
+        call = as_message(Call(SEND, next(self.numbers), fields["destination"], fields, b"", deadline, waiter))
+        call.data, call.batch, call.count = batch.frames(self._calls.flags_of(call)), batch, len(batch.items)
         return self._send(call)
+
+    def flush_handled(self, deadline: float, waiter: Any = None) -> Call:
+        """The call ends when all earlier messages are settled, with the error of the first one that has failed."""
+        return self._calls.flush(Call(SETTLE, next(self.numbers), "", {}, b"", deadline, waiter))
 
     def serve(self, name: str, handler: Any, entry: Dict[str, Any], concurrency: int, deadline: float,
               waiter: Any = None) -> Call:
@@ -239,7 +244,7 @@ class Protocol(Connection):
         calls, services = self._calls, self._services
         busy = (calls.count or calls.ready or calls.held or calls.writing or services.working or services.inbox or
                 services.attaching or self.control or self._draining or self.restart.is_under_way or
-                self.session.awaits_pong or self.discards or not self.topics.is_idle)
+                self.session.awaits_pong or self.discards or self.flows.is_due or not self.topics.is_idle)
         return bool(self.address) and self._streaming and not busy and self._reader.is_between_frames
 
     @property
@@ -279,7 +284,7 @@ class Protocol(Connection):
             hello["token"] = self._token
         if self.session.id:
             hello["session"] = self.session.id
-            hello["backlog"] = hello["topics"] = True
+            hello["backlog"] = hello["topics"] = hello["flows"] = True
         self.control = [frame(HELLO, self.pack(hello))]
         self.at(now + GREETING, self._no_greeting, self._connection)
 
@@ -293,6 +298,11 @@ class Protocol(Connection):
                     self._envelope(body, flags, now)
                 elif kind == TOPIC and self.address:
                     self.topics.received(body)
+                elif kind == FLOW and self.flows.is_on:
+                    self.flows.start(*unpack(body))
+                elif kind == SETTLED and self.flows.is_on:
+                    self.unsettled.settle(unpack(body))
+                    self.flows.on_settled()
                 elif kind == PING:
                     self.control.append(frame(PONG, body))
                 elif kind == PONG:
@@ -315,6 +325,8 @@ class Protocol(Connection):
                 # Other kinds are skipped. Later versions may add some.
         except (JetwayError, ValueError, TypeError, KeyError, AttributeError) as error:
             self._hang_up(f"what came is not Jetway's protocol ({error}). Is the address right?")
+        if self.unsettled.flushes:
+            self._calls.end_flushes()
         if self._draining:
             self._proceed(now)
 
@@ -330,12 +342,15 @@ class Protocol(Connection):
         self.control = []
         self._detached = b""
         self._services.on_lost(greeted)
+        self.flows.end_connection()
+        self._services.release_held()
         waiting = self._calls.take_waiting(unsent)
         restarts = self.restart.is_under_way
         if not restarts:
             self._calls.fail_written(f"the connection to the router broke: {reason}")
         if greeted and restarts:
             self.at(now + RESTART_WAITS, self._no_next_router, self.session.greetings)
+            self.at(now + ANSWER_WAITS, self._forget_kept, self.session.greetings)
         elif greeted and self.session.is_active:
             self.at(now + ANSWER_WAITS, self._forget_kept, self.session.greetings)
         self.topics.lost(reason, self._said_no, unsent)
@@ -360,7 +375,7 @@ class Protocol(Connection):
         elif not greeted and now >= self._next_word:
             self._next_word = now + NO_ROUTER_AGAIN
             self.note("warning", "no-router", f"{reason}. Trying again until it works")
-        if greeted and now - self._greeted_at >= SETTLED:
+        if greeted and now - self._greeted_at >= PROVEN:
             self._attempts = 0
         self._attempts += 1
         if self._attempts == 1:
@@ -374,6 +389,8 @@ class Protocol(Connection):
             self._report_discards()
         if self.topics.is_used and self.goodbye != "taken":
             self.control += self.topics.take(now)
+        if self.flows.is_due and self.goodbye != "taken":
+            self.queue_frame(PROGRESS, self.flows.report(now))
         has_output = self.control or self._calls.ready or self.goodbye or self.session.is_ping_due
         if self.goodbye == "taken" or not has_output:
             return b""
@@ -387,6 +404,8 @@ class Protocol(Connection):
                 self.goodbye = "taken"
                 self._calls.give_up_held_answers()
                 self._report_discards()
+                if self.flows.is_on and (self.flows.has_news or self.unsettled):
+                    self.queue_frame(PROGRESS, self.flows.report(now, is_closing=True))
                 parts += self.control
                 parts.append(frame(GOODBYE, self.pack({"code": "shutdown", "message": "the client ends"})))
         return parts[0] if len(parts) == 1 else b"".join(parts)
@@ -395,8 +414,13 @@ class Protocol(Connection):
         """The operating system has all that take() returned."""
         if self.topics.is_used:
             self.topics.written()
+        if self.flows.holds:
+            self.flows.written()
+            self._services.release_held()
         if self._calls.writing:
             self._calls.end_sends()
+            if self.unsettled.flushes:
+                self._calls.end_flushes()
             if self._services.inbox:
                 self._services.start_all(now)
         if self._draining:
@@ -408,6 +432,8 @@ class Protocol(Connection):
         while self._timers and self._timers[0][0] <= now:
             _, _, action, about = heapq.heappop(self._timers)
             action(about, now)
+        if self.unsettled.flushes:
+            self._calls.end_flushes()
         if self._services.inbox:
             self._services.start_all(now)
         if self._draining:
@@ -540,13 +566,17 @@ class Protocol(Connection):
             return
         fields, data = envelope_in(returned)
         service = self._services.by_name.get(fields.get("source", "").partition("@")[0])
-        self._calls.send_again(fields, data, service, None, self.restart.returned, now)
+        number = returned.get("number") or 0
+        mark = next((call.mark for call, _ in self.unsettled.take(number, number + 1)), 0)
+        self._calls.send_again(fields, data, service, None, self.restart.returned, now, mark)
 
     def _go_on(self, hello: Any, now: float) -> None:
         """Takes over what the connection before this one has left."""
         is_continued = self.session.is_continued_by(hello)
         if is_continued:
-            self._calls.queue_untaken(hello["received"], now)
+            # The router may have continued the session on a connection whose HELLO never came.
+            earlier = hello.get("earlier") if self.unsettled.is_on else None
+            self._calls.queue_untaken(earlier - self.unsettled.earlier if earlier else hello["received"], now)
             for service in self._services.by_name.values():
                 service.attached = service.was_attached
         else:
@@ -554,6 +584,11 @@ class Protocol(Connection):
         again, cancels = self.restart.end()
         self._calls.make_ready([*again, *self._calls.ready.values()])
         self.session.begin_connection(hello)
+        has_flows = self.session.is_active and hello.get("flows") is True
+        self.unsettled.begin_connection(has_flows, hello.get("earlier") or 0)
+        self.flows.begin_connection(has_flows, self.session.greetings == 1)
+        if self.flows.is_due:  # before any ATTACH, so that the router can restore its flows
+            self.queue_frame(PROGRESS, self.flows.report(now))
         if self.session.is_active and self.session.greetings > 1:
             self._services.send_work(now, lists_jobs=True)
         if is_continued:
@@ -569,21 +604,24 @@ class Protocol(Connection):
     def _forget_kept(self, greetings: int, now: float) -> None:
         if greetings == self.session.greetings:
             self.session.clear()
+            self.unsettled.fail_all(f"no router was back within {ANSWER_WAITS:g} s")
 
     # Envelopes from the router.
 
     def _envelope(self, body: bytes, flags: int, now: float) -> None:
+        place = self.flows.arrive(now) if flags & SETTLES else None
         try:
             envelope = read_envelope(body, flags, now)
         except UnreadableData as unreadable:
             envelope = unreadable.envelope
             refusal = JetwayError("bad-data", "the data can't be unpacked")
             if envelope.destination != self.address:
-                self._services.discard(envelope, self._services.service_of(envelope.destination), now, refusal)
+                self._services.discard(envelope, self._services.service_of(envelope.destination), now, refusal,
+                                       place=place)
                 return
             envelope.error = refusal
         if envelope.destination != self.address:
-            self._services.deliver(envelope, len(body), now)
+            self._services.deliver(envelope, len(body), now, place)
         elif not self._calls.take_answer(envelope):
             self._unexpected(envelope, now)
 

@@ -12,6 +12,7 @@ from .messages import Envelope, JetwayError, cancellation_of, trace_of
 
 # No caller waits for an ANSWER. So a one-way envelope that is sent again has this kind, too.
 REQUEST, GATHER, SEND, ANSWER, SERVE = "request", "gather", "send", "answer", "serve"
+SETTLE = "settle"  # a flush that waits until the earlier messages are handled
 OF_TOPICS = PUBLISH, FLUSH, SUBSCRIBE, NEXT = "publish", "flush", "subscribe", "next"  # `jetway.topics` keeps these
 
 # What WORK says of a job: its service, when it arrived, its deadline, and its `source`, `replyTo` and `id`. An answer
@@ -26,7 +27,7 @@ class Call:
     """
 
     __slots__ = ("kind", "number", "destination", "fields", "data", "deadline", "waiter", "queue", "open", "result",
-                 "error", "trace", "rank", "origin", "batch", "count")
+                 "error", "trace", "rank", "origin", "batch", "count", "mark")
 
     trace: trace.Trace                  # only in an answer: for the error that replaces it if it is too large
 
@@ -47,6 +48,7 @@ class Call:
         self.origin: Origin | None = None  # the job that this answers
         self.batch: SendBatch | None = None  # while it is open; `data` then has the whole frames
         self.count = 1                  # of its envelopes
+        self.mark = 0                   # unless it is 0, the router settles it, and flushes from this number on wait
 
 
 class Service:
@@ -72,15 +74,22 @@ class Service:
 class Job:
     """An event: call the service's handler with this envelope, and tell Protocol.finish() what came of it."""
 
-    __slots__ = ("service", "envelope", "size", "arrived", "since", "noted")
+    __slots__ = ("service", "envelope", "size", "arrived", "since", "noted", "place")
 
-    def __init__(self, service: Service, envelope: Envelope, size: int, since: float) -> None:
+    def __init__(self, service: Service, envelope: Envelope, size: int, since: float, place: Any = None) -> None:
         self.service = service
         self.envelope = envelope
         self.size = size
         self.arrived = since
         self.since = since              # when it came, and later when its handler began
         self.noted = False
+        self.place = place              # a `jetway.flows.Place`, if the router wants to hear what becomes of it
+
+
+def as_message(call: Call) -> Call:
+    """Lets the router settle a call of the kind SEND. An event has no known receiver."""
+    call.mark = 0 if str(call.destination).endswith("*") else call.number
+    return call
 
 
 def wants_answer(envelope: Envelope) -> bool:

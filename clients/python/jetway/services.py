@@ -8,9 +8,11 @@ from . import trace
 from .backlog import Backlog
 from .calls import BEGUN, MOST_ANSWERS, Calls
 from .connection import Cancelled, Connection, GiveUp, Problem
-from .messages import (ATTACH, BACKLOG, DETACH, MAP_HEADER, NIL, WORK, Envelope, JetwayError, Reply, cancellation_of,
-                       error_fields, trace_of)
+from .flows import HAIRPINS, MESSAGES, REPORT_INTERVAL, Place
+from .messages import (ANSWERS_KEY, ATTACH, BACKLOG, DETACH, MAP_HEADER, NIL, WORK, Envelope, JetwayError, Reply,
+                       cancellation_of, error_fields, trace_of)
 from .records import SERVE, Call, Job, Service, answer_fields, is_one_way, origin_of, wants_answer
+from .unsettled import FAILED, RAISED, RELEASED
 from .work import Progress
 
 INBOX_FULL = 8 << 20        # bytes that wait for handlers: then the client stops reading from an older router
@@ -41,6 +43,7 @@ class Services:
         self.handled = 0                # jobs whose handler has finished, or will never run
         self.is_deep = False            # programs that make calls have always had room for a longer backlog
         self._finished = 0              # `finished` of the latest WORK
+        self._held: list[Job] = []      # they begin when the router has heard of them
         self._watching = False          # a timer for _watch() is set
 
     # Names.
@@ -121,19 +124,21 @@ class Services:
 
     # Jobs.
 
-    def deliver(self, envelope: Envelope, size: int, now: float) -> None:
+    def deliver(self, envelope: Envelope, size: int, now: float, place: Place | None = None) -> None:
         """Brings an envelope to the handler of its name."""
+        if place is not None:
+            place.flow.marks |= MESSAGES if is_one_way(envelope) else HAIRPINS
         if envelope.error is not None and envelope.in_reply_to is None and envelope.source.startswith("router@"):
             self._connection.events.append(Problem(envelope.error))  # it is about an answer, and not for a handler
             return
         service = self.service_of(envelope.destination)
         if service is None or self._connection.out_of_time:
-            self.discard(envelope, service, now, JetwayError("no-instance", "the service has just ended"))
+            self.discard(envelope, service, now, JetwayError("no-instance", "the service has just ended"), place=place)
         elif self.inbox + size > INBOX_MOST and not self._connection.has_backlog:
             self.discard(envelope, service, now, JetwayError("overloaded", "too much waits for this service"))
         else:
             self._start_watching(now)
-            service.waiting.append(Job(service, envelope, size, now))
+            service.waiting.append(Job(service, envelope, size, now, place))
             self.inbox += size
             self._start(service, now)
 
@@ -157,7 +162,31 @@ class Services:
             job.since = now
             service.running[job] = None
             self.working += 1
-            self._connection.events.append(job)
+            flows = self._connection.flows
+            if job.place is not None:
+                flows.begin(job.place, bool(service.waiting.aside))
+            if self._held or (flows.holds and job.place is not None):
+                self._held.append(job)
+            else:
+                self._connection.events.append(job)
+
+    def release_held(self) -> None:
+        if self._held and not self._connection.flows.holds:
+            self._connection.events += self._held
+            self._held = []
+
+    def _end_in_flow(self, place: Place, now: float, kind: int = 0, error: dict[str, Any] | None = None) -> None:
+        flows = self._connection.flows
+        had_news = flows.has_news
+        flows.finish(place, kind, error)
+        if now >= flows.reported_at + REPORT_INTERVAL:
+            flows.is_due = flows.is_on
+        elif not had_news:
+            self._connection.at(flows.reported_at + REPORT_INTERVAL, self._report_news, None)
+
+    def _report_news(self, _: None, now: float) -> None:
+        flows = self._connection.flows
+        flows.is_due = flows.is_on and (flows.is_due or flows.has_news)
 
     def _lacks_room_for(self, job: Job, now: float) -> bool:
         """Whether its answer would join those that wait."""
@@ -183,7 +212,8 @@ class Services:
         if error is not None and is_one_way(job.envelope):
             self._connection.discards.add(service.name, "", "failed", "", False)
         has_no_stream = error is not None and hasattr(job.envelope, "_ticket") and not hasattr(job.envelope, "_parts")
-        self._answer(job.envelope, service, now, data, error, job.arrived, None if has_no_stream else BEGUN)
+        self._answer(job.envelope, service, now, data, error, job.arrived, None if has_no_stream else BEGUN,
+                     job.place)
         self._start(service, now)
         return True
 
@@ -203,6 +233,11 @@ class Services:
     def give_up_jobs(self, now: float) -> None:
         for line, text in enumerate(self.progress(now).giving_up_warnings()):
             self._connection.note("warning", f"gave up {line}", text)
+        for job in self._held:
+            del job.service.running[job]
+            self.working -= 1
+            self._refuse(job, now, "no-instance", "the service is ending")
+        self._held = []
         for service in self.by_name.values():
             for job in service.waiting:
                 self.inbox -= job.size
@@ -210,21 +245,28 @@ class Services:
             service.waiting = Backlog()
             for job in service.running:
                 ended = JetwayError("failed", "the service has ended")
-                self.discard(job.envelope, service, now, ended, job.arrived, GIVEN_UP)
+                self.discard(job.envelope, service, now, ended, job.arrived, GIVEN_UP, job.place)
                 self._connection.events.append(GiveUp(job))
             self.working -= len(service.running)
             service.running.clear()
 
     def _refuse(self, job: Job, now: float, code: str, message: str) -> None:
-        self.discard(job.envelope, job.service, now, JetwayError(code, message), job.arrived)
+        self.discard(job.envelope, job.service, now, JetwayError(code, message), job.arrived, place=job.place)
 
     def discard(self, envelope: Envelope, service: Service | None, now: float, why: JetwayError,
-                arrived: float | None = None, marks: dict[str, Any] | None = None) -> None:
+                arrived: float | None = None, marks: dict[str, Any] | None = None,
+                place: Place | None = None) -> None:
         """Every envelope that no handler will finish ends here. With `marks`, a handler has begun it."""
         name = service.name if service else envelope.destination.partition("@")[0]
         if not hasattr(envelope, "_ticket"):  # a stream tells its caller, and is counted
             self._connection.discards.add(name, envelope.source, "link-lost" if marks else why.code, why.message,
-                                          is_one_way(envelope) and not envelope.error)
+                                          is_one_way(envelope) and not envelope.error and place is None)
+        if place is not None and service is not None and not marks and why.code == "no-instance":
+            self.handled += arrived is not None
+            return self._end_in_flow(place, now, RELEASED)  # another instance gets it
+        if place is not None:
+            self._end_in_flow(place, now, FAILED, {"code": "link-lost" if marks else why.code, "message": why.message,
+                                                   "notRun": not marks})
         if arrived is None and is_one_way(envelope):
             self._connection.note("warning", "discarded",
                                   f"discarded a message from {envelope.source} to {name}: {why}")
@@ -234,11 +276,11 @@ class Services:
 
     def _answer(self, envelope: Envelope, service: Service | None, now: float, data: Any,
                 error: JetwayError | None, arrived: float | None = None,
-                marks: dict[str, Any] | None = None) -> None:
+                marks: dict[str, Any] | None = None, place: Place | None = None) -> None:
         """Answers an envelope, if it wants an answer. Only a job has `arrived`: others are refused at once."""
         self.handled += arrived is not None
         if not wants_answer(envelope):
-            return
+            return None if place is None else self._end_handled(place, now, error, True)
         fields = answer_fields(envelope)
         packed = NIL
         if error is None:
@@ -254,8 +296,22 @@ class Services:
                                               f"can't be packed: {type(problem).__name__}")
         if error is not None:
             fields["error"] = {**error_fields(error), **(marks or {})}
+        if place is not None:
+            self._end_handled(place, now, error, is_one_way(envelope))
+            if error is None and not is_one_way(envelope):  # the router settles it with its answer
+                fields[ANSWERS_KEY] = [place.flow.name, place.number]
         origin = None if service is None else origin_of(envelope, service, now if arrived is None else arrived)
         self._calls.queue_answer(fields, packed, service, now, trace_of(envelope), origin)
+
+    def _end_handled(self, place: Place, now: float, error: JetwayError | None, has_no_receiver: bool) -> None:
+        if error is None:
+            return self._end_in_flow(place, now)
+        fields = error_fields(error)
+        if has_no_receiver and getattr(error, "_is_from_send", False):
+            message = f"its handler could not pass it on: {fields['code']}: {fields['message']}"
+            self._end_in_flow(place, now, FAILED, {"code": "link-lost", "message": message, **BEGUN})
+        else:
+            self._end_in_flow(place, now, RAISED, {"code": fields["code"], "message": fields["message"][:400], **BEGUN})
 
     # Reports to the router and to the log.
 

@@ -13,6 +13,7 @@ import msgpack
 
 from .messages import PING, frame, unpack
 from .records import Call
+from .unsettled import Unsettled
 
 PING_COUNT = 256  # a PING follows so many envelopes,
 PING_SIZE = 256 << 10  # or so many bytes
@@ -28,7 +29,8 @@ Written = tuple[Union[Call, int], bytes, int]
 class Session:
     """A client that never connects again has no session: its `id` is empty."""
 
-    def __init__(self, is_wanted: bool) -> None:
+    def __init__(self, is_wanted: bool, unsettled: Unsettled) -> None:
+        self._unsettled = unsettled
         self.id = os.urandom(16) if is_wanted else b""
         self.is_active = False  # the latest HELLO of a router had `jobs`
         self.greetings = 0
@@ -50,12 +52,16 @@ class Session:
         self._count = self._size = self._pinged_count = self._pinged_size = self._dropped_size = 0
 
     def keep(self, written: Written) -> None:
+        if isinstance(call := written[0], Call) and call.mark:
+            self._unsettled.add(self._count, call, [written[1]])
         self._kept.append(written)
         self._count += 1
         self._size += written[2]
 
     def keep_all(self, call: Call, items: list[bytes], overhead: int) -> None:
         """A router can stop in the middle of a batch, so each envelope is kept by itself."""
+        if call.mark:
+            self._unsettled.add(self._count, call, items)
         self._kept.extend([(call, item, overhead + len(item)) for item in items])
         self._count += len(items)
         self._size += overhead * len(items) + sum(map(len, items))
@@ -65,6 +71,8 @@ class Session:
         for _ in range(min(count, len(self._kept))):
             self._size -= self._kept.pop()[2]
             self._count -= 1
+        if count:
+            self._unsettled.forget_beyond(self._count)
 
     @property
     def room(self) -> tuple[int, int]:
@@ -97,6 +105,7 @@ class Session:
     def beyond(self, taken: int) -> tuple[list[Written], int]:
         """Ends the numbering. Returns the envelopes after this number, and how many more of them are forgotten."""
         self._drop_up_to(taken)
+        self._unsettled.forget_beyond(taken)
         rest, forgotten = list(self._kept), max(0, self._count - len(self._kept) - taken)
         self.clear()
         return rest, forgotten

@@ -192,6 +192,18 @@ public:
         topics().flush(timeout > Duration::zero() ? timeout : options_.timeout);
     }
 
+    // Also waits until handlers have finished all that was sent. It then throws the error of the first
+    // message that has failed since the last such flush, also by its handler's exception.
+    void flush_handled(Duration timeout = {}) {
+        const Duration limit = std::min<Duration>(
+            timeout > Duration::zero() ? timeout : options_.timeout, std::chrono::hours(24 * 365));
+        const detail::Time deadline = detail::Clock::now() + limit;
+        if (topics_ != nullptr) {
+            flush(limit);
+        }
+        engine().flush_handled(deadline);
+    }
+
     // Subscribes to topics. After the name, `*` matches one part, and a final `**` the rest. Returns when the
     // router has the subscription, and throws JetwayError if it refuses.
     //

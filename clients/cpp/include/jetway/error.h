@@ -1,11 +1,27 @@
 // The one exception of this library.
 #pragma once
 
+#include <cstddef>
+#include <memory>
 #include <stdexcept>
 #include <string>
 #include <utility>
+#include <vector>
 
 namespace jetway {
+
+struct Envelope;
+class JetwayError;
+
+namespace detail {
+
+struct SendFailure {
+    std::shared_ptr<const std::vector<Envelope>> envelopes;
+    bool is_from_send = false;  // if it escapes a handler, that has failed to pass its message on
+};
+inline SendFailure& send_failure_of(JetwayError& error);
+
+}  // namespace detail
 
 // A failure with its code, such as `timeout`. README.md lists the codes, and says for each whether the
 // request may have been carried out. Throw one in a handler to refuse a request: the asker gets it.
@@ -22,9 +38,30 @@ public:
     bool begun = false;  // a handler has or may have begun, whatever the code
     std::string cause;   // more exact than the code, or empty
     bool may_have_run = true;  // false only if no handler has got the call, or ever will
+    std::size_t count = 1;     // in `on_error`: how many messages have failed
+
+    // In `on_error`: those messages, as far as the client had room to keep them. Include <jetway/envelope.h>.
+    template <class Message = Envelope>
+    const std::vector<Message>& envelopes() const {
+        static const std::vector<Message> none;
+        return send_failure_.envelopes != nullptr ? *send_failure_.envelopes : none;
+    }
+
+private:
+    friend detail::SendFailure& detail::send_failure_of(JetwayError& error);
+    detail::SendFailure send_failure_;
 };
 
 namespace detail {
+
+inline SendFailure& send_failure_of(JetwayError& error) {
+    return error.send_failure_;
+}
+
+inline JetwayError from_send(JetwayError error) {
+    send_failure_of(error).is_from_send = true;
+    return error;
+}
 
 inline JetwayError not_run(JetwayError error) {
     error.may_have_run = false;

@@ -49,6 +49,13 @@ inline std::size_t largest_envelope(const Call& batch) {
     return largest;
 }
 
+inline void set_flags(Call& batch, std::uint8_t flags) {
+    for (std::size_t at = 0; at < batch.rest.size() && batch.rest[at + 5] != flags;
+         at += frame_size(&batch.rest[at])) {
+        batch.rest[at + 5] = flags;
+    }
+}
+
 // Removes all but the last `count` messages of a batch.
 inline void keep_last(Call& batch, std::uint64_t count) {
     auto first = batch.rest.begin();

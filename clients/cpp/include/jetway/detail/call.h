@@ -3,6 +3,7 @@
 
 #include <chrono>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
@@ -35,6 +36,7 @@ struct Call {
     std::string destination;
     std::string service;   // of an answer: the service that gives it
     std::string asked_by;  // of an answer to a hairpin: the request's source
+    std::shared_ptr<const std::pair<std::string, std::uint64_t>> answers;  // its flow and number
     Value in_reply_to;     // of an answer
     Trace trace;           // of an answer: for the error that replaces it if it is too large
     std::size_t fields = 0;
@@ -43,6 +45,7 @@ struct Call {
     Duration timeout{};
     std::uint8_t flags = 0;  // of its frame
     bool is_refusal = false;
+    bool is_message = false;    // the router settles it. Calls sets this
     bool has_call_key = false;  // `jetway:call`, since the program's own `id` needn't be unique
     bool follows_progress =
         false;  // its timeout begins anew while a held destination makes progress

@@ -16,6 +16,7 @@
 #include "jetway/detail/batch.h"
 #include "jetway/detail/holds.h"
 #include "jetway/detail/unconfirmed.h"
+#include "jetway/detail/unsettled.h"
 
 namespace jetway::detail {
 
@@ -59,6 +60,9 @@ public:
         const std::uint64_t id = next_id_++;
         Entry& entry = calls_[id];
         entry.call = std::move(call);
+        const std::string& to = entry.call.destination;  // an event has no known receiver
+        entry.call.is_message =
+            entry.call.kind == Call::Kind::send && !to.empty() && to.back() != '*';
         entry.size = sizeof entry + entry.call.rest.size() +
                      (entry.is_answer() ? pack(entry.call.in_reply_to).size() : 0);
         entry.deadline = now + entry.call.timeout;
@@ -120,7 +124,7 @@ public:
     // The connection is ready for envelopes. With `keeps`, they are kept until the router confirms them.
     void opened(std::string machine, std::size_t max_frame, bool keeps = false) {
         keeps_ = keeps;
-        envelopes_written_ = 0;
+        envelopes_written_ = confirmed_ = 0;
         open_ = true;
         refusal_.reset();
         machine_ = std::move(machine);
@@ -146,6 +150,10 @@ public:
                 move(found->second, Step::queued);  // no byte of it has left
             } else if (found != calls_.end() && keeps_ && found->second.is_answer()) {
                 keep(id, found->second);
+                finish(id, {});
+            } else if (found != calls_.end() && found->second.call.is_message &&
+                       unsettled_.is_on()) {
+                keep(id, found->second);  // the next connection shows how much of it has arrived
                 finish(id, {});
             }
         }
@@ -202,7 +210,11 @@ public:
     }
 
     // Takes an envelope that the router returns. `id` is 0 unless it is a request.
-    void take_back(std::uint64_t id, Call call, Time now) {
+    void take_back(std::uint64_t id, Call call, Time now, std::uint64_t number = 0) {
+        call.is_message = number != 0;
+        if (call.is_message) {
+            unsettled_.forget(number);
+        }
         returned_.push_back(id == 0 ? next_returned_id_ : id);
         if (id == 0) {
             send_again(next_returned_id_++, std::move(call), now);
@@ -211,6 +223,21 @@ public:
         }
     }
 
+    // The router has taken the envelopes of this connection up to this number.
+    void confirm(std::uint64_t number) {
+        unconfirmed_.confirm(number);
+        confirmed_ = std::max(confirmed_, number);
+    }
+    bool has_unconfirmed_one_way() const {
+        return unconfirmed_.has_one_way() || unsettled_.has_beyond(confirmed_);
+    }
+    // True if all messages whose id is lower are settled.
+    bool is_settled_before(std::uint64_t id) const {
+        return !unsettled_.has_before(id) &&
+               std::none_of(calls_.begin(), calls_.lower_bound(id),
+                            [](const auto& one) { return one.second.call.is_message; });
+    }
+    Unsettled& unsettled() { return unsettled_; }
     Unconfirmed& unconfirmed() { return unconfirmed_; }
     const Unconfirmed& unconfirmed() const { return unconfirmed_; }
     std::uint64_t envelopes_written() const { return envelopes_written_; }
@@ -393,12 +420,22 @@ private:
         kept.has_call_key = call.has_call_key;
         kept.fields = call.fields;
         kept.batched = call.batched;
+        kept.is_message = call.is_message;
         kept.rest = std::move(call.rest);
         if (!call.asks()) {
             kept.destination = std::move(call.destination);
             kept.service = std::move(call.service);
             kept.asked_by = std::move(call.asked_by);
+            kept.answers = std::move(call.answers);
             kept.in_reply_to = std::move(call.in_reply_to);
+        }
+        if (kept.is_message && unsettled_.is_on()) {
+            return unsettled_.add({entry.number, id, std::move(kept)});
+        }
+        if (kept.is_message) {
+            unsettled_.note(id, JetwayError("unsupported",
+                                            "this machine's router is too old to say whether "
+                                            "messages are handled"));
         }
         unconfirmed_.add({entry.number, id, std::move(kept)});
     }
@@ -412,6 +449,10 @@ private:
                 keep_last(kept.call, kept.number - received);
                 send_again(kept.id, std::move(kept.call), now);
             }
+        }
+        for (Unconfirmed::Kept& kept : unsettled_.take_beyond(received)) {
+            keep_last(kept.call, kept.number - received);
+            send_again(kept.id, std::move(kept.call), now);
         }
     }
 
@@ -549,7 +590,7 @@ private:
             return;
         }
         entry.begins = output.size();
-        write_header(output, FrameKind::envelope, size, call.flags);
+        write_header(output, FrameKind::envelope, size, flags_of(call));
         output.insert(output.end(), head_.begin(), head_.end());
         write_rest(output, id, entry);
     }
@@ -561,7 +602,13 @@ private:
             return fail(id, too_large(size));
         }
         entry.begins = output.size();
+        set_flags(entry.call, flags_of(entry.call));
         write_rest(output, id, entry);
+    }
+
+    std::uint8_t flags_of(const Call& call) const {
+        return call.flags |
+               (call.is_message && unsettled_.is_on() ? settles_flag : std::uint8_t{0});
     }
 
     void write_rest(Bytes& output, std::uint64_t id, Entry& entry) {
@@ -598,7 +645,11 @@ private:
 
     void fail(std::uint64_t id, const JetwayError& error) {
         const Entry& entry = calls_.at(id);
-        if (entry.call.kind == Call::Kind::again && lost_) {
+        if (entry.call.kind == Call::Kind::again && entry.call.is_message && unsettled_.is_on()) {
+            unsettled_.give_up(id, entry.call,
+                               JetwayError("link-lost", "an envelope to " + entry.call.destination +
+                                                            " is lost: " + error.message));
+        } else if (entry.call.kind == Call::Kind::again && lost_) {
             for (std::size_t i = 0; i < entry.call.envelopes(); ++i) {
                 lost_(JetwayError("link-lost", "an envelope to " + entry.call.destination +
                                                    " is lost: " + error.message));
@@ -610,6 +661,7 @@ private:
         outcome.error = entry.step != Step::written ? not_run(error)
                         : error.code == "closed"    ? as_begun(error)
                                                     : error;
+        send_failure_of(*outcome.error).is_from_send = entry.call.kind == Call::Kind::send;
         finish(id, std::move(outcome));
     }
 
@@ -650,6 +702,8 @@ private:
     std::uint64_t next_returned_id_ = 1;   // below all others
     std::vector<std::uint64_t> returned_;  // they go first on the next connection
     Unconfirmed unconfirmed_;
+    Unsettled unsettled_;
+    std::uint64_t confirmed_ = 0;
     std::uint64_t envelopes_written_ = 0;  // on this connection
     Bytes head_;                           // of the envelope that write() packs
     bool keeps_ = false;

@@ -40,7 +40,8 @@ public:
                      [this](int level, const std::string& text) { log(level, text); },
                      [this](const std::string& source, const Value& id) {
                          services_.cancel(source, id, Clock::now());
-                     }}),
+                     },
+                     [this] { failed(); }}),
           wire_(mutex_, protocol_, std::move(router),
                 {[this](Time now) { return turn(now); }, [this] { return services_.reads(); },
                  [this] { end(); }}) {
@@ -97,6 +98,25 @@ public:
         const std::uint64_t id = begin(std::move(call), now);
         flush_or_gather(now);
         return id;
+    }
+
+    // Returns when all earlier messages are settled. Throws the error of the first that has failed.
+    void flush_handled(Time deadline) {
+        std::unique_lock<std::mutex> lock(mutex_);
+        Calls& calls = protocol_.calls();
+        const auto watched = calls.unsettled().watch(calls.next_id());
+        flush();
+        bool is_settled = false;
+        changed_.wait_until(lock, deadline, [&] {
+            is_settled = calls.is_settled_before(watched->mark);
+            return is_settled || has_ended_;
+        });
+        if (auto failure = calls.unsettled().unwatch(watched, is_settled); failure || !is_settled) {
+            throw from_send(failure ? *std::move(failure)
+                            : has_ended_
+                                ? JetwayError("closed", "the client has been closed")
+                                : JetwayError("timeout", "not all messages were handled in time"));
+        }
     }
 
     void cancel(std::uint64_t id) {
@@ -423,8 +443,14 @@ private:
 
     bool take_next_one_way(Job& job) {
         const std::lock_guard<std::mutex> lock(mutex_);
-        return due_.empty() && !inbox_.has_job(Runner::any) && !log_.has_lines() && !is_paused_ &&
-               protocol_.calls().has_room_for_answers() && inbox_.take_next_one_way(job);
+        const bool had_news = protocol_.flows().has_news();
+        const bool has_next = due_.empty() && !inbox_.has_job(Runner::any) && !log_.has_lines() &&
+                              !is_paused_ && protocol_.calls().has_room_for_answers() &&
+                              inbox_.take_next_one_way(job);
+        if (!had_news && protocol_.flows().has_news()) {
+            wire_.wake();  // for the time of the next report
+        }
+        return has_next;
     }
 
     void handle(Job& job) {
@@ -597,6 +623,28 @@ private:
         notice([this, errors] { tell(errors); });
     }
 
+    void failed() {
+        Failures& failures = protocol_.failures();
+        while (!options_.on_error && !failures.empty()) {
+            log(4, std::string("refused: ") + failures.take().what());
+        }
+        if (options_.on_error && !std::exchange(is_telling_failures_, true)) {
+            add_due([this] { tell_failure(); });
+        }
+    }
+
+    void tell_failure() {
+        std::unique_lock<std::mutex> lock(mutex_);
+        const JetwayError error = protocol_.failures().take();
+        log(4, std::string("refused: ") + error.what());
+        is_telling_failures_ = !protocol_.failures().empty();
+        if (is_telling_failures_) {
+            due_.emplace_front([this] { tell_failure(); });
+        }
+        lock.unlock();
+        options_.on_error(error);
+    }
+
     void tell(const std::shared_ptr<Errors>& errors) {
         std::unique_lock<std::mutex> lock(mutex_);
         if (--errors->count > 0) {
@@ -656,8 +704,12 @@ private:
         next = std::min({next, log_.flush(now), topics_.turn(now), map_calls_.next_turn(),
                          gatherer_.turn(now)});
         const bool was_full = std::exchange(is_full_, !protocol_.calls().has_room_for_answers());
-        if ((was_full && !is_full_) || had_set_aside || log_.has_lines()) {
+        if (protocol_.flows().take_has_let_go() || (was_full && !is_full_) || had_set_aside ||
+            log_.has_lines()) {
             show_due();
+        }
+        if (protocol_.calls().unsettled().has_flushes()) {
+            wire_.notify_all(changed_);
         }
         is_paused_ = !services_.reads();
         return next;
@@ -683,6 +735,7 @@ private:
     std::weak_ptr<Errors> last_error_;
     Signal due_signal_;
     bool is_due_shown_ = false;
+    bool is_telling_failures_ = false;
     bool is_jobs_turn_ = false;  // a busy subscription must not starve the handlers
     bool has_loop_ = false;      // the program uses `due_signal_`
 

@@ -33,6 +33,9 @@ enum class FrameKind : std::uint8_t {
     discard = 24,
     topic = 25,
     renew = 26,
+    settled = 27,
+    flow = 28,
+    progress = 29,
 };
 
 constexpr std::size_t header_size = 8;
@@ -40,6 +43,15 @@ constexpr std::size_t after_length =
     header_size - 4;  // a frame's length counts only what follows it
 constexpr std::size_t longest_frame = std::size_t{1} << 28U;
 constexpr std::uint8_t possible_duplicate = 4;  // a flag
+// Another one: the other side wants to hear what becomes of the envelope.
+constexpr std::uint8_t settles_flag = 128;
+
+// Where a message stands in its flow (flows.h). `flow` is null if the router wants no report on it.
+struct Flow;
+struct Place {
+    Flow* flow = nullptr;
+    std::uint64_t number = 0;
+};
 
 struct Frame {
     FrameKind kind{};
@@ -271,6 +283,7 @@ public:
         if (taken.head() == head() && taken.envelope.duplicate == envelope.duplicate) {
             taken.body_.swap(body_);
             taken.end_ = end_;
+            taken.place = place;
             read_follower();
         } else {
             taken = shift();
@@ -289,6 +302,7 @@ public:
     std::string ticket;  // of a streamed call: where its caller waits
     std::uint64_t attempt = 1;
     Followers followers;
+    Place place;
 
 private:
     void complete(Envelope& opened) const {
@@ -309,6 +323,7 @@ private:
         const std::size_t size = frame_size(frame);
         body_.assign(frame + header_size + frame[7], frame + size);
         end_ = body_.size();
+        ++place.number;
         followers.begin += size;
         followers.bytes -= body_.size();
         if (--followers.count == 0) {

@@ -43,6 +43,7 @@ struct Asked {
     bool is_streamed = false;
     bool is_error = false;
     bool is_duplicate = false;  // never a map's call, which carries no item before it is joined
+    Place place{};
 };
 
 // Where the answer to an envelope goes. Empty: nobody wants one.
@@ -80,8 +81,9 @@ struct Job {
 class Inbox {
 public:
     // `lacks_room` says whether a job must wait because its answer would go to that address.
-    explicit Inbox(std::function<bool(const std::string& asker)> lacks_room)
-        : lacks_room_(std::move(lacks_room)) {}
+    // `flows` hears when a message begins and ends, and must outlive this object.
+    Inbox(std::function<bool(const std::string& asker)> lacks_room, Flows& flows)
+        : lacks_room_(std::move(lacks_room)), flows_(flows) {}
 
     void add(const std::string& name, Handler handler, int concurrency, Runner runner,
              std::vector<std::string> capabilities) {
@@ -109,6 +111,9 @@ public:
             (!incoming.envelope.id.is_nil() || !incoming.ticket.empty())) {
             incoming.envelope.cancellation =
                 Cancellation(incoming.timeout ? now + *incoming.timeout : Time::max());
+        }
+        if (Flow* flow = incoming.place.flow) {
+            flow->marks |= is_nobody(asker_of(incoming.envelope)) ? Flow::messages : Flow::hairpins;
         }
         Service& service = found->second;
         service.waiting.push({std::move(incoming), now});
@@ -156,11 +161,18 @@ public:
         const auto found = asked_.find(job.number);
         const auto service =
             found != asked_.end() ? services_.find(found->second.service) : services_.end();
-        if (service == services_.end()) {
+        if (service == services_.end() || !flows_.has_allowance()) {
             return false;
         }
         const std::optional<Time> since = service->second.waiting.pop_one_way(job.incoming);
         if (since) {
+            if (const Place ended = std::exchange(found->second.place, job.incoming.place);
+                ended.flow != nullptr) {
+                flows_.finish(ended);
+            }
+            if (job.incoming.place.flow != nullptr) {
+                flows_.begin(job.incoming.place, false);
+            }
             found->second.since = *since;
             found->second.source = job.incoming.envelope.source;
             bytes_ -= job.incoming.size();
@@ -184,6 +196,9 @@ public:
         Asked asked = std::move(found->second);
         asked_.erase(found);
         ++finished_;
+        if (asked.place.flow != nullptr) {
+            flows_.finish(asked.place);
+        }
         if (const auto service = services_.find(asked.service); service != services_.end()) {
             --service->second.busy;
             offer(service->first, service->second);
@@ -203,7 +218,8 @@ public:
         std::vector<Asked> removed;
         for (auto& service : services_) {
             service.second.waiting.remove(source, id, [&](const Waiting& one) {
-                removed.push_back(asked(service.first, one.incoming.envelope, one.since));
+                removed.push_back(
+                    asked(service.first, one.incoming.envelope, one.since, one.incoming.place));
                 bytes_ -= one.incoming.size();
             });
         }
@@ -222,7 +238,8 @@ public:
         }
         for (auto& service : services_) {
             std::exchange(service.second, {}).waiting.for_each([&](const Waiting& one) {
-                all.first.push_back(asked(service.first, one.incoming.envelope, one.since));
+                all.first.push_back(
+                    asked(service.first, one.incoming.envelope, one.since, one.incoming.place));
             });
         }
         for (auto& entry : asked_) {
@@ -280,7 +297,8 @@ public:
     bool is_idle() const { return asked_.empty() && !has_set_aside_; }
 
     // The request in an envelope for a service.
-    static Asked asked(const std::string& service, const Envelope& envelope, Time since) {
+    static Asked asked(const std::string& service, const Envelope& envelope, Time since,
+                       const Place& place = {}) {
         return {service,
                 asker_of(envelope),
                 envelope.id.is_nil() ? Value(0) : envelope.id,
@@ -290,12 +308,13 @@ public:
                 trace_of(envelope.headers),
                 false,
                 envelope.error.has_value(),
-                envelope.duplicate && envelope.headers.count("jetway:map") == 0};
+                envelope.duplicate && envelope.headers.count("jetway:map") == 0,
+                place};
     }
 
 private:
     static Asked asked(const std::string& service, const Incoming& incoming, Time since) {
-        Asked one = asked(service, incoming.envelope, since);
+        Asked one = asked(service, incoming.envelope, since, incoming.place);
         one.is_streamed = !incoming.ticket.empty();
         return one;
     }
@@ -343,6 +362,9 @@ private:
                 break;
             }
             ++service.busy;
+            if (next->incoming.place.flow != nullptr) {
+                flows_.begin(next->incoming.place, service.waiting.has_set_aside());
+            }
             const std::uint64_t number = next_number_++;
             asked_.emplace(number, asked(name, next->incoming, next->since));
             ready_[service.runner == Runner::threads ? 1 : 0].push_back(
@@ -352,6 +374,7 @@ private:
     }
 
     std::function<bool(const std::string&)> lacks_room_;
+    Flows& flows_;
     bool has_set_aside_ = false;
     bool has_given_up_ = false;
     Services services_;

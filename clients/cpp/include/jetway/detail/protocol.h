@@ -38,6 +38,8 @@ public:
         std::function<void(const JetwayError&)> refused;  // something that no call waits for
         std::function<void(int level, const std::string&)> log;  // levels as in syslog
         std::function<void(const std::string& source, const Value& id)> cancelled = {};
+        // Messages have failed: see failures(). Without this, `refused` hears of each at once.
+        std::function<void()> failed = {};
     };
 
     struct Options {
@@ -79,6 +81,9 @@ public:
     Calls& calls() { return calls_; }
     const Calls& calls() const { return calls_; }
     Topics& topics() { return topics_; }
+    Flows& flows() { return flows_; }
+    const Flows& flows() const { return flows_; }
+    Failures& failures() { return calls_.unsettled().failures(); }
     const std::string& address() const { return address_; }
     bool is_up() const { return state_ == State::up; }
     bool has_ended() const { return state_ == State::ended; }
@@ -156,7 +161,15 @@ public:
     // Returns true if the router has all answers and one-way envelopes, or if nobody can tell.
     // Otherwise it asks the router to confirm them.
     bool confirm_one_way() {
-        const bool is_missing = state_ == State::up && calls_.unconfirmed().has_one_way();
+        const bool is_closing = state_ == State::up && !calls_.has_calls() &&
+                                !calls_.unsettled().empty() && flows_.close();
+        if (is_closing) {  // the errors of messages that wait for an instance come before the PONG
+            write(FrameKind::progress, flows_.report(heard_));
+            is_closing_unconfirmed_ = true;
+            sync([this] { is_closing_unconfirmed_ = false; });
+        }
+        const bool is_missing =
+            state_ == State::up && (calls_.has_unconfirmed_one_way() || is_closing_unconfirmed_);
         if (is_missing && pings_.empty()) {
             ping({});
         }
@@ -170,6 +183,11 @@ public:
         address_.clear();
         calls_.end();
         topics_.end(control_);
+        pass_failures_on();
+        if (flows_.is_on() && flows_.has_news()) {
+            write(FrameKind::progress, flows_.report(heard_));
+        }
+        flows_.end_connection();
         if (greeted) {
             report_discards();
             write(FrameKind::goodbye,
@@ -191,6 +209,7 @@ public:
                          {"calls", true},
                          {"backlog", true},
                          {"topics", true},
+                         {"flows", true},
                          {"session", session_}};
         if (!options_.token.empty()) {
             hello.emplace_back("token", options_.token);
@@ -216,6 +235,10 @@ public:
         refusal_ = refused ? std::optional<JetwayError>(why) : std::nullopt;
         calls_.closed(why, refused, written_);
         topics_.closed(refusal_);
+        flows_.end_connection();
+        if (was_up && !calls_.unsettled().empty()) {
+            unsettled_fail_at_ = now + Calls::answers_wait;
+        }
         if (refused) {
             fail_services(why);
         }
@@ -239,6 +262,7 @@ public:
         while (state_ != State::ended && next_frame(frame)) {
             handle(std::move(frame), now);
         }
+        pass_failures_on();
     }
 
     // The bytes to write next. Tell written() how many the operating system took.
@@ -248,6 +272,9 @@ public:
             written_ = 0;
             if (!discards_.empty() && state_ == State::up && !calls_.is_suspended()) {
                 report_discards();
+            }
+            if (now >= flows_.due_at()) {
+                write(FrameKind::progress, flows_.report(now));
             }
             output_.swap(control_);
             if (state_ == State::up) {
@@ -266,6 +293,9 @@ public:
                 written_ = 0;
             }
             calls_.written();
+            if (flows_.holds() && control_.empty()) {
+                flows_.written();
+            }
             if (pings_.empty() && calls_.unconfirmed().wants_confirmation()) {
                 ping({});
             }
@@ -275,6 +305,11 @@ public:
     void tick(Time now) {
         calls_.expire(now);
         topics_.tick(now);
+        if (now >= unsettled_fail_at_) {
+            unsettled_fail_at_ = Time::max();
+            calls_.unsettled().fail_all("no router was back within 30 s");
+        }
+        pass_failures_on();
         if (now >= restart_ends_) {
             restart_ends_ = Time::max();
             calls_.give_up_suspended();
@@ -298,7 +333,9 @@ public:
     }
 
     Time next_tick() const {
-        const Time calls = std::min({calls_.next_deadline(), topics_.next_tick(), restart_ends_});
+        const Time calls = std::min({calls_.next_deadline(), topics_.next_tick(), restart_ends_,
+                                     unsettled_fail_at_,
+                                     written_ == output_.size() ? flows_.due_at() : Time::max()});
         if (state_ == State::greeting) {
             return std::min(calls, connected_ + options_.greeting_time);
         }
@@ -348,6 +385,15 @@ private:
         write(FrameKind::ping, {});
     }
 
+    void pass_failures_on() {
+        if (events_.failed && !failures().empty()) {
+            return events_.failed();
+        }
+        while (!failures().empty()) {
+            events_.refused(failures().take());
+        }
+    }
+
     void report_work(bool is_asked, bool has_jobs, Time now) {
         if (has_jobs_ && describe_work_) {
             Value::Map work = describe_work_(has_jobs, now);
@@ -359,9 +405,13 @@ private:
     void drop(const Call& answer, const JetwayError& why) {
         const std::string what = "an answer of `" + answer.service + "` to " + answer.destination;
         events_.log(4, "dropped " + what + ": " + why.what());
+        const std::string text = what + " was dropped: " + why.code;
+        const bool is_told =
+            answer.answers != nullptr
+                ? flows_.lose_answer(answer.answers->first, answer.answers->second, text)
+                : answer.asked_by.empty();  // a caller has its timeout
         discard({answer.service, answer.asked_by.empty() ? answer.destination : answer.asked_by,
-                 answer.destination, "link-lost", what + " was dropped: " + why.code,
-                 !answer.asked_by.empty()});  // a caller has its timeout
+                 answer.destination, "link-lost", text, !is_told});
     }
 
     void report_discards() {
@@ -395,7 +445,9 @@ private:
         call.fields = returned["count"].as<std::size_t>();
         call.rest = returned["entries"].as<Bytes>();
         const Value& id = returned["id"];
-        calls_.take_back(id.is_nil() ? 0 : id.as<std::uint64_t>(), std::move(call), now);
+        const Value& number = returned["number"];
+        calls_.take_back(id.is_nil() ? 0 : id.as<std::uint64_t>(), std::move(call), now,
+                         number.is_nil() ? 0 : number.as<std::uint64_t>());
     }
 
     void attach(const std::string& name) {
@@ -425,7 +477,20 @@ private:
                 greeted(Unpacker(frame.body).value(), now);
                 break;
             case FrameKind::envelope:
-                envelope(std::move(frame));
+                envelope(std::move(frame), now);
+                break;
+            case FrameKind::flow:
+                if (const auto start = Unpacker(frame.body).value().as<Value::Array>();
+                    flows_.is_on() && start.size() >= 3) {
+                    flows_.start(start[0].as<std::string>(), start[1].as<std::uint64_t>(),
+                                 start[2] == Value(true));
+                }
+                break;
+            case FrameKind::settled:
+                if (flows_.is_on()) {
+                    calls_.unsettled().settle(Unpacker(frame.body).value());
+                    flows_.on_settled();
+                }
                 break;
             case FrameKind::topic:
                 topics_.received(std::move(frame.body));
@@ -487,10 +552,23 @@ private:
         has_backlog_ = hello["backlog"] == Value(true);
         restart_ends_ = Time::max();
         const bool continues = has_jobs_ && hello["session"] == Value(session_);
-        if (continues) {
-            calls_.continue_session(hello["received"].as<std::uint64_t>(), now);
+        const std::uint64_t earlier =
+            hello["earlier"].is_nil() ? 0 : hello["earlier"].as<std::uint64_t>();
+        Unsettled& unsettled = calls_.unsettled();
+        if (continues) {  // perhaps also on a connection whose HELLO never came
+            calls_.continue_session(unsettled.is_on() && earlier > 0
+                                        ? earlier - unsettled.earlier()
+                                        : hello["received"].as<std::uint64_t>(),
+                                    now);
         } else {
             calls_.end_session();
+        }
+        const bool has_flows = has_jobs_ && hello["flows"] == Value(true);
+        unsettled_fail_at_ = Time::max();
+        unsettled.begin_connection(has_flows, earlier);
+        flows_.begin_connection(has_flows, !was_greeted_);
+        if (flows_.holds()) {  // before any ATTACH, so that the router can restore its flows
+            write(FrameKind::progress, flows_.report(now));
         }
         state_ = State::up;
         refusal_.reset();
@@ -513,8 +591,9 @@ private:
         }
     }
 
-    void envelope(Frame frame) {
+    void envelope(Frame frame, Time now) {
         const std::uint8_t flags = frame.flags;
+        const Place place = (flags & settles_flag) != 0 ? flows_.arrive(1, now) : Place();
         std::optional<Incoming> incoming;
         try {
             incoming.emplace(std::move(frame));
@@ -522,8 +601,14 @@ private:
             events_.log(4, "dropped a malformed envelope: " + error.message);
             discard(
                 {address_.substr(0, address_.find('@')), {}, {}, "bad-envelope", error.message});
+            if (place.flow != nullptr) {
+                flows_.fail(place, FateKind::failed,
+                            not_run(JetwayError("bad-envelope", error.message)));
+                flows_.finish(place);
+            }
             return;
         }
+        incoming->place = place;
         const Envelope& envelope = incoming->envelope;
         const bool to_us = envelope.destination == address_;  // and not to a service
         if (to_us && calls_.answer(*incoming)) {
@@ -539,6 +624,9 @@ private:
             // With an older router, Services must check its limit for each message.
             if (has_backlog_ && incoming->is_one_way() && !incoming->head().empty()) {
                 incoming->followers = reader_.next_followers(incoming->head(), flags);
+            }
+            if (place.flow != nullptr) {
+                flows_.arrive(incoming->followers.count, now);
             }
             events_.envelope(std::move(*incoming));
         }
@@ -561,7 +649,7 @@ private:
         }
         const Ping ping = std::move(pings_.front());
         pings_.pop_front();
-        calls_.unconfirmed().confirm(ping.confirms);
+        calls_.confirm(ping.confirms);
         if (ping.done) {
             ping.done();
             return;
@@ -615,6 +703,7 @@ private:
     const Events events_;
     std::minstd_rand random_;
     Calls calls_;
+    Flows flows_;
     Topics topics_{events_.refused};
     Bytes session_ = Bytes(session_size);
     std::function<Value::Map(bool has_jobs, Time now)> describe_work_;
@@ -629,7 +718,9 @@ private:
     bool has_jobs_ = false;     // it takes WORK, and may continue the session
     bool has_backlog_ = false;  // it takes BACKLOG, DISCARD and RENEW
     bool was_greeted_ = false;
+    bool is_closing_unconfirmed_ = false;
     Time restart_ends_ = Time::max();
+    Time unsettled_fail_at_ = Time::max();
     FrameReader reader_;
     std::deque<Ping> pings_;  // those that the router hasn't answered
     Bytes control_;           // frames other than envelopes. They go before all envelopes

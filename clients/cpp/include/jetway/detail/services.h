@@ -53,9 +53,10 @@ public:
         const std::size_t bytes_max = protocol_.has_backlog_limit() ? SIZE_MAX : 4 * enough_bytes_;
         if (const auto refusal = inbox_.put(incoming, bytes_max, now)) {
             const Envelope& envelope = incoming.envelope;
-            const Asked asked = Inbox::asked(inbox_.name_for(envelope.destination), envelope, now);
-            for (std::size_t i = 0; i <= incoming.followers.count; ++i) {
-                if (is_nobody(asked.asker)) {
+            Asked asked =
+                Inbox::asked(inbox_.name_for(envelope.destination), envelope, now, incoming.place);
+            for (std::size_t i = 0; i <= incoming.followers.count; ++i, ++asked.place.number) {
+                if (is_nobody(asked.asker) && !is_released(asked, *refusal)) {
                     protocol_.log(warning, "discarded a message from " + asked.source + ": " +
                                                refusal->what());
                 }
@@ -82,7 +83,16 @@ public:
 
     // Handlers wait while the router reads their answers too slowly.
     bool has_job(Runner runner) const {
-        return inbox_.has_job(runner) && protocol_.calls().has_room_for_answers();
+        return inbox_.has_job(runner) && protocol_.calls().has_room_for_answers() &&
+               !protocol_.flows().holds();
+    }
+
+    // Ends a job, and sends no answer.
+    void skip(std::uint64_t job) {
+        const std::optional<Asked> asked = inbox_.finish(job);
+        if (asked && asked->place.flow != nullptr && !is_nobody(asked->asker)) {
+            Flows::spare_answer(asked->place);
+        }
     }
 
     // Ends a job. `call` has the packed fields of its answer, which include `error`.
@@ -91,11 +101,27 @@ public:
         if (!asked) {
             return;
         }
+        if (asked->place.flow != nullptr && step_ == Step::draining && error != nullptr &&
+            !error->begun && error->code == "no-instance") {
+            return protocol_.flows().release_from(asked->place);
+        }
         if (error != nullptr && (!error->begun || error->cause == "given-up")) {
             discard(*asked, *error);
         } else if (error != nullptr && is_nobody(asked->asker)) {
             error->code == "bad-data" ? discard(*asked, JetwayError(error->code, error->message))
                                       : protocol_.discard({asked->service, {}, {}, "failed", {}});
+        }
+        if (asked->place.flow != nullptr && error != nullptr) {
+            fail_in_flow(*asked, *error);
+        } else if (asked->place.flow != nullptr && !is_nobody(asked->asker)) {
+            Bytes link;  // the router settles the hairpin with its answer
+            Packer(link)
+                .text("jetway:answers")
+                .value(Value::Array{asked->place.flow->name, asked->place.number});
+            call.rest.insert(call.rest.begin(), link.begin(), link.end());
+            ++call.fields;
+            call.answers = std::make_shared<const std::pair<std::string, std::uint64_t>>(
+                asked->place.flow->name, asked->place.number);
         }
         answer(*asked, std::move(call), now);
     }
@@ -219,17 +245,48 @@ private:
 
     void discard(const Asked& asked, const JetwayError& why) {
         if (!asked.is_streamed) {  // its stream tells the caller, and is counted
-            protocol_.discard({asked.service,
-                               asked.source,
-                               {},
-                               why.begun ? "link-lost" : why.code,
-                               why.message,
-                               is_nobody(asked.asker) && !asked.is_error});
+            protocol_.discard(
+                {asked.service,
+                 asked.source,
+                 {},
+                 why.begun ? "link-lost" : why.code,
+                 why.message,
+                 is_nobody(asked.asker) && !asked.is_error && asked.place.flow == nullptr});
         }
+    }
+
+    // The sender hears of it, unless it is the handler's own error.
+    void fail_in_flow(const Asked& asked, JetwayError error) {
+        Flows& flows = protocol_.flows();
+        const bool is_one_way = is_nobody(asked.asker);
+        if (!error.begun || (is_one_way && error.code == "bad-data")) {
+            flows.fail(asked.place, FateKind::failed,
+                       not_run(JetwayError(error.code, error.message)));
+        } else if (error.cause == "given-up") {
+            flows.fail(asked.place, FateKind::failed, JetwayError("link-lost", error.message));
+        } else if (is_one_way && send_failure_of(error).is_from_send) {
+            flows.fail(asked.place, FateKind::failed,
+                       JetwayError("link-lost", std::string("its handler could not pass it on: ") +
+                                                    error.what()));
+        } else {
+            flows.fail(asked.place, FateKind::raised, error);
+        }
+    }
+
+    // Then another instance gets it.
+    bool is_released(const Asked& asked, const JetwayError& why) const {
+        return asked.place.flow != nullptr && step_ == Step::refusing && !why.begun;
     }
 
     void refuse(const Asked& asked, const JetwayError& error, Time now) {
         discard(asked, error);
+        if (is_released(asked, error)) {
+            return protocol_.flows().release_from(asked.place);
+        }
+        if (asked.place.flow != nullptr) {
+            fail_in_flow(asked, error);
+            protocol_.flows().finish(asked.place);
+        }
         Call call;
         call.is_refusal = true;
         const JetwayError told = asked.is_duplicate ? refusal_of_duplicate(error) : error;
@@ -269,7 +326,8 @@ private:
     std::size_t enough_bytes_ = std::size_t{8} << 20U;
     Time now_{};  // of the last turn
     Inbox inbox_{
-        [this](const std::string& asker) { return protocol_.calls().lacks_room_for(asker, now_); }};
+        [this](const std::string& asker) { return protocol_.calls().lacks_room_for(asker, now_); },
+        protocol_.flows()};
     std::uint64_t calls_before_backlog_ = 0;
     bool is_deep_ = false;
     Step step_ = Step::open;

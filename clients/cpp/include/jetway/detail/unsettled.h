@@ -1,0 +1,249 @@
+// The messages that were written, until the router says what has become of them (docs/protocol.md, "Flows").
+#pragma once
+
+#include <algorithm>
+#include <list>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "jetway/detail/batch.h"
+#include "jetway/detail/failures.h"
+#include "jetway/detail/flows.h"
+#include "jetway/detail/unconfirmed.h"
+
+namespace jetway::detail {
+
+// Keeps each call under its number in the session, and notes failures for the flushes that wait.
+class Unsettled {
+public:
+    // It waits for the calls whose id is lower than `mark`.
+    struct Flush {
+        std::uint64_t mark = 0;
+        std::optional<JetwayError> failure;
+    };
+    using Flushes = std::list<Flush>;
+
+    bool is_on() const { return is_on_; }
+    bool empty() const { return kept_.empty(); }
+    // How many envelopes the earlier connections of the session have brought.
+    std::uint64_t earlier() const { return earlier_; }
+    Failures& failures() { return failures_; }
+
+    void begin_connection(bool is_on, std::uint64_t earlier) {
+        if (!is_on || earlier == 0) {
+            fail_all("the router has restarted, and doesn't continue the session");
+        }
+        is_on_ = is_on;
+        earlier_ = earlier;
+    }
+
+    void add(Unconfirmed::Kept&& written) {
+        const std::size_t count = written.call.envelopes();
+        bytes_ += written.call.rest.size();
+        const auto added =
+            kept_.emplace_hint(kept_.end(), earlier_ + written.number,
+                               Kept{written.id, std::move(written.call), count, count, {}, true});
+        for (auto oldest = kept_.upper_bound(without_data_); bytes_ > bytes_max && oldest != added;
+             ++oldest) {
+            without_data_ = oldest->first;
+            drop_data(oldest->second);
+        }
+    }
+    // True if a message has a higher number on this connection.
+    bool has_beyond(std::uint64_t number) const {
+        return !kept_.empty() && kept_.rbegin()->first > earlier_ + number;
+    }
+
+    void settle(const Value& fates) {
+        for (const Value& fate : fates.as<Value::Array>()) {
+            const auto fields = fate.as<Value::Array>();
+            const auto first = fields.at(0).as<std::uint64_t>();
+            const auto kind = static_cast<FateKind>(fields.at(2).as<std::uint8_t>());
+            const std::optional<JetwayError> error =
+                kind != FateKind::handled ? std::optional(error_in(fields.at(3))) : std::nullopt;
+            take(first, first + fields.at(1).as<std::uint64_t>(), error ? &*error : nullptr,
+                 kind != FateKind::raised);
+        }
+    }
+    void fail_all(const std::string& why) {
+        const JetwayError error("link-lost", why + ". The message may have arrived, or not");
+        take(0, UINT64_MAX, &error, true);
+    }
+    // The router has handed this message back.
+    void forget(std::uint64_t number) { take(number, number + 1, nullptr, false); }
+
+    // The router has taken only so many envelopes of this connection. Returns the others.
+    std::vector<Unconfirmed::Kept> take_beyond(std::uint64_t received) {
+        const std::uint64_t last = earlier_ + received;
+        std::vector<Unconfirmed::Kept> untaken;
+        std::optional<Kept> rest;  // of a batch that was taken in part
+        for (auto one = kept_.upper_bound(last); one != kept_.end(); one = kept_.erase(one)) {
+            Kept& kept = one->second;
+            const std::size_t missed = std::min<std::uint64_t>(one->first - last, kept.count);
+            bytes_ -= kept.call.rest.size();
+            if (!kept.has_data) {
+                const JetwayError error(
+                    "link-lost",
+                    "the router has not taken it, and the client had no room to keep it");
+                fail(kept, kept.count - missed, kept.count, error, true);
+            } else {
+                untaken.push_back({one->first - earlier_, kept.id, kept.call});
+            }
+            kept.open -= std::min(kept.open, missed);
+            kept.count -= missed;
+            if (kept.open > 0) {
+                rest = std::move(kept);
+            }
+        }
+        if (rest) {
+            bytes_ += rest->call.rest.size();
+            kept_.emplace(last, *std::move(rest));
+        }
+        without_data_ = std::min(without_data_, last);
+        return untaken;
+    }
+
+    // Reports a call that nobody waits for, and that was never written.
+    void give_up(std::uint64_t id, const Call& call, const JetwayError& why) {
+        const Kept kept{id, call, call.envelopes(), call.envelopes(), {}, true};
+        fail(kept, 0, kept.count, why, true);
+    }
+    // A message has failed after its send() has returned.
+    void note(std::uint64_t id, const JetwayError& error) {
+        bool is_heard = false;
+        for (Flush& flush : flushes_) {
+            is_heard = is_heard || flush.mark > id;
+            if (flush.mark > id && !flush.failure) {
+                flush.failure = error;
+            }
+        }
+        if (!is_heard && !unheard_) {
+            unheard_ = error;
+        }
+    }
+
+    Flushes::iterator watch(std::uint64_t mark) {
+        return flushes_.insert(flushes_.end(), {mark, std::exchange(unheard_, std::nullopt)});
+    }
+    // If the flush ends early, another one gets its failure.
+    std::optional<JetwayError> unwatch(Flushes::iterator flush, bool is_complete) {
+        std::optional<JetwayError> failure = std::move(flush->failure);
+        flushes_.erase(flush);
+        const auto has_one = [](const Flush& other) { return other.failure.has_value(); };
+        if (!is_complete && failure && std::none_of(flushes_.begin(), flushes_.end(), has_one)) {
+            unheard_ = failure;
+        }
+        return is_complete ? failure : std::nullopt;
+    }
+    bool has_flushes() const { return !flushes_.empty(); }
+    bool has_before(std::uint64_t mark) const {
+        return std::any_of(kept_.begin(), kept_.end(),
+                           [mark](const auto& one) { return one.second.id < mark; });
+    }
+
+private:
+    static constexpr std::size_t bytes_max = std::size_t{32} << 20U;
+
+    struct Kept {
+        std::uint64_t id = 0;
+        Call call;
+        std::size_t count = 0;         // of its messages
+        std::size_t open = 0;          // those that aren't settled
+        std::vector<bool> is_settled;  // empty until a part of a batch is settled
+        bool has_data = true;
+    };
+
+    static JetwayError error_in(const Value& fields) {
+        const auto text = [&](const char* key) {
+            return fields[key].is_nil() ? std::string() : fields[key].as<std::string>();
+        };
+        JetwayError error(text("code"), text("message"));
+        error.at = text("at");
+        error.begun = fields["begun"] == Value(true);
+        error.may_have_run = error.begun || fields["notRun"] != Value(true);
+        return error;
+    }
+
+    // `data` is the last field, and a message keeps those before it.
+    void drop_data(Kept& kept) {
+        Call& call = kept.call;
+        bytes_ -= call.rest.size();
+        Unpacker fields(call.rest);
+        const std::size_t others = call.batched > 0 || call.fields == 0 ? 0 : call.fields - 1;
+        for (std::size_t left = 2 * others; left > 0; --left) {
+            fields.skip();
+        }
+        call.rest = Bytes(static_cast<const std::uint8_t*>(call.rest.data()), fields.at());
+        call.fields = others;
+        call.batched = 0;
+        kept.has_data = false;
+        bytes_ += call.rest.size();
+    }
+
+    // Reports the messages from `from` to before `to` that aren't settled.
+    void fail(const Kept& kept, std::size_t from, std::size_t to, const JetwayError& error,
+              bool is_reported) {
+        const Call& call = kept.call;
+        const std::uint8_t* frame = call.rest.data();
+        bool is_first = true;
+        for (std::size_t index = 0; index < to; ++index) {
+            const std::uint8_t* end = call.batched > 0 ? frame + frame_size(frame) : frame;
+            if (index >= from && (kept.is_settled.empty() || !kept.is_settled[index])) {
+                Bytes body;
+                if (call.batched > 0) {
+                    body.assign(frame + header_size, end);
+                } else {
+                    Packer(body).map(1 + call.fields).text("destination").text(call.destination);
+                    body.insert(body.end(), call.rest.begin(), call.rest.end());
+                }
+                if (std::exchange(is_first, false) && (!unheard_ || has_flushes())) {
+                    JetwayError first = error;
+                    set_envelope(first, sent_envelope(body));
+                    note(kept.id, first);
+                }
+                if (is_reported) {
+                    failures_.add(error, std::move(body));
+                }
+            }
+            frame = end;
+        }
+    }
+
+    void take(std::uint64_t first, std::uint64_t end, const JetwayError* error, bool is_reported) {
+        for (auto one = kept_.lower_bound(first);
+             one != kept_.end() && one->first + 1 - one->second.count < end;) {
+            Kept& kept = one->second;
+            const std::uint64_t own_first = one->first + 1 - kept.count;
+            const std::size_t from = first - std::min(first, own_first);
+            const std::size_t to = std::min<std::uint64_t>(end - own_first, kept.count);
+            if (error != nullptr) {
+                fail(kept, from, to, *error, is_reported);
+            }
+            if (to - from == kept.count) {
+                kept.open = 0;
+            } else {
+                kept.is_settled.resize(std::max(kept.is_settled.size(), kept.count));
+                for (std::size_t index = from; index < to; ++index) {
+                    kept.open -= kept.is_settled[index] ? 0U : 1U;
+                    kept.is_settled[index] = true;
+                }
+            }
+            bytes_ -= kept.open == 0 ? kept.call.rest.size() : 0;
+            one = kept.open == 0 ? kept_.erase(one) : std::next(one);
+        }
+    }
+
+    std::map<std::uint64_t, Kept> kept_;  // by the number of its last message
+    std::size_t bytes_ = 0;
+    std::uint64_t without_data_ = 0;  // the calls up to this number have lost theirs
+    std::uint64_t earlier_ = 0;
+    bool is_on_ = false;
+    Failures failures_;
+    Flushes flushes_;
+    std::optional<JetwayError> unheard_;  // the first failure that no flush has thrown
+};
+
+}  // namespace jetway::detail

@@ -1,0 +1,205 @@
+// The messages that the router has taken, until it says what has become of them (docs/protocol.md, "Flows").
+
+import { type Envelope, errorIn, readEnvelope } from "./envelope.js";
+import { JetwayError, withEnvelopes } from "./error.js";
+import { ENVELOPE } from "./frames.js";
+import { type Message, pack } from "./message.js";
+import { decode } from "./msgpack.js";
+
+export const HANDLED = 0; // the kinds of fates
+export const RAISED = 1;
+export const FAILED = 2;
+export const RELEASED = 4;
+
+const KEPT_BYTES_MAX = 32 << 20;
+const HEADER = 8;
+
+/** One call of send() or sendMany(). */
+interface Kept {
+  readonly first: number;
+  count: number;
+  open: number;
+  message: Message;
+  bytes: number;
+  isSettled?: Uint8Array; // for each message of a batch, once a part of it is settled
+}
+
+/** A flush that waits for the messages whose `mark` is lower. */
+export interface Flush {
+  readonly mark: number;
+  readonly deadline: number;
+  failure: JetwayError | undefined;
+  done(error?: JetwayError): void;
+}
+
+/** Keeps each message under its number in the session, and notes failures for the flushes that wait. */
+export class Unsettled {
+  isOn = false;
+  /** How many envelopes the earlier connections of the session have brought. */
+  earlier = 0;
+  readonly flushes = new Set<Flush>();
+  readonly #report: (error: JetwayError) => void;
+  #kept: Kept[] = []; // by their numbers; some may be settled
+  #settled = 0;
+  #bytes = 0;
+  #withoutData = 0; // so many at the front have lost their data
+  #unheard: JetwayError | undefined; // the first failure that no flush has thrown
+
+  constructor(report: (error: JetwayError) => void) {
+    this.#report = report;
+  }
+
+  get isEmpty(): boolean {
+    return this.#kept.length === this.#settled;
+  }
+
+  begin(isOn: boolean, earlier: number): void {
+    if (!isOn || earlier === 0) {
+      this.failAll("the router has restarted, and doesn't continue the session");
+    }
+    this.isOn = isOn;
+    this.earlier = earlier;
+  }
+
+  /** The message must have its ordinal. */
+  add(message: Message, bytes: number): void {
+    if (!this.isOn) {
+      this.note(message, new JetwayError("unsupported", "this machine's router is too old to say whether messages are handled"));
+      return;
+    }
+    const count = message.fields.batch?.sizes.length ?? 1;
+    this.#kept.push({ first: this.earlier + message.ordinal - count + 1, count, open: count, message, bytes });
+    this.#bytes += bytes;
+    while (this.#bytes > KEPT_BYTES_MAX && this.#withoutData < this.#kept.length - 1) {
+      const oldest = this.#kept[this.#withoutData++] as Kept;
+      const { replyTo, id, headers } = oldest.message.fields;
+      const { returned: _, ...rest } = oldest.message;
+      oldest.message = { ...rest, call: undefined, fields: { replyTo, id, headers } };
+      this.#bytes -= oldest.bytes;
+      oldest.bytes = 0;
+    }
+  }
+
+  /** Forgets the messages with these numbers. `visit` gets each one that was still there. */
+  take(first: number, end: number, visit?: (message: Message, index: number) => void): void {
+    const all = this.#kept;
+    for (let at = this.#indexOf(first); at < all.length && (all[at] as Kept).first < end; ++at) {
+      const kept = all[at] as Kept;
+      if (kept.open > 0) {
+        this.#takeFrom(kept, Math.max(first - kept.first, 0), Math.min(end - kept.first, kept.count), visit);
+      }
+    }
+    if (2 * this.#settled >= all.length) {
+      this.#kept = all.filter(({ open }) => open > 0);
+      this.#settled = this.#withoutData = 0;
+    }
+  }
+
+  /** The router has taken only so many envelopes of this connection. */
+  forgetBeyond(count: number): void {
+    const end = this.earlier + count + 1;
+    this.take(end, Infinity);
+    this.#kept = this.#kept.filter(({ open }) => open > 0);
+    this.#settled = this.#withoutData = 0;
+    const last = this.#kept.at(-1);
+    if (last !== undefined) {
+      last.count = Math.min(last.count, end - last.first);
+    }
+  }
+
+  settle(fates: [first: number, count: number, kind: number, error: unknown][]): void {
+    for (const [first, count, kind, error] of fates) {
+      this.take(first, first + count, kind === HANDLED ? undefined : (message, index) => {
+        this.#fail(errorIn(error, "router@"), message, index, kind !== RAISED);
+      });
+    }
+  }
+
+  failAll(why: string): void {
+    this.take(0, Infinity, (message, index) => {
+      this.#fail(new JetwayError("link-lost", `${why}. The message may have arrived, or not`), message, index, true);
+    });
+  }
+
+  /** A message has failed after its send() has ended. */
+  note({ mark = 0 }: Message, error: JetwayError): void {
+    const waiting = [...this.flushes].filter((flush) => flush.mark > mark);
+    for (const flush of waiting) {
+      flush.failure ??= error;
+    }
+    this.#unheard ??= waiting.length === 0 ? error : undefined;
+  }
+
+  watch(flush: Flush): void {
+    flush.failure = this.#unheard;
+    this.#unheard = undefined;
+    this.flushes.add(flush);
+  }
+
+  /** Ends a flush early. Another one throws the failure that this one has not. */
+  giveUp(flush: Flush, why: JetwayError): void {
+    this.flushes.delete(flush);
+    if (![...this.flushes].some((other) => other.failure === flush.failure)) {
+      this.#unheard ??= flush.failure;
+    }
+    flush.done(why);
+  }
+
+  hasBefore(flush: Flush): boolean {
+    return this.#kept.some(({ open, message }) => open > 0 && (message.mark ?? 0) < flush.mark);
+  }
+
+  #fail(error: JetwayError, message: Message, index: number, isReported: boolean): void {
+    if (!message.hasFailed) { // else its send() has thrown
+      this.note(message, withEnvelopes(error, () => [envelopeOf(message, index)]));
+      if (isReported) {
+        this.#report(error);
+      }
+    }
+  }
+
+  #takeFrom(kept: Kept, from: number, to: number, visit?: (message: Message, index: number) => void): void {
+    if (visit === undefined && to - from === kept.count) {
+      kept.open = 0;
+    } else {
+      kept.isSettled ??= new Uint8Array(kept.count);
+      for (let index = from; index < to; ++index) {
+        if (kept.isSettled[index] === 0) {
+          kept.isSettled[index] = 1;
+          --kept.open;
+          visit?.(kept.message, index);
+        }
+      }
+    }
+    if (kept.open === 0) {
+      ++this.#settled;
+      this.#bytes -= kept.bytes;
+      kept.bytes = 0;
+    }
+  }
+
+  // The first call that has this number or a higher one.
+  #indexOf(number: number): number {
+    let low = 0;
+    let high = this.#kept.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const { first, count } = this.#kept[middle] as Kept;
+      [low, high] = first + count <= number ? [middle + 1, high] : [low, middle];
+    }
+    return low;
+  }
+}
+
+/** A message that this client has sent, or one of its batch. */
+export function envelopeOf(message: Message, index: number): Envelope<unknown> {
+  const { batch } = message.fields;
+  const begin = batch?.sizes.slice(0, index).reduce((sum, size) => sum + size, 0) ?? 0;
+  const bytes = batch?.bytes.subarray(begin, begin + (batch.sizes[index] ?? 0)) ?? pack(message, "", 0);
+  const { envelope, data } = readEnvelope({ kind: ENVELOPE, flags: 0, hops: 0, body: bytes.subarray(HEADER) });
+  try {
+    return { ...envelope, data: decode(data) };
+  } catch {
+    return envelope;
+  }
+}
