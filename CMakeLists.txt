@@ -50,7 +50,7 @@ function(jetway_room path profile)
   jetway_use_profile(jetway_${name} ${profile})
 endfunction()
 
-set(mesh_folders connections links table calls forwarding events)
+set(mesh_folders connections links table calls forwarding delivery events)
 set(router_folders ${mesh_folders} jobs pools stream_ends direct topics)
 set(routing_modules base envelope terminal gossip services streams mesh farm stream_ends direct topics router)
 set(daemon_folders admin certificates discovery dns streams)

@@ -491,6 +491,7 @@ base::Duration idle_interval(const MachineConfig& machine) {
 
 router::Options router_options(const MachineConfig& machine) {
     router::Options options = machine.router;
+    options.issuer = machine.security.issuer;
     options.insecure = !insecure_listeners(machine).empty();
     options.streams.most = machine.streams.most;
     options.streams.memory = machine.streams.memory;

@@ -17,6 +17,10 @@ std::string JoinedFile::text() const {
     all += "machine: " + quoted(machine) + "\n";
     all += "seeds: [" + listed + "]\n";
     all += relays ? "" : "relay: false\n";
+    if (machine == issuer) {
+        all += "calls:\n";
+        all += "  wait: 10s  # for a service that restarts; it applies to all members\n";
+    }
     all += "state: " + state + "\n";
     all += "security:\n";
     all += "  network: tls\n";

@@ -98,7 +98,8 @@ const std::vector<KeyTable>& tables() {
            "path](streams.md#outlast-an-outage). It also extends the 3 s that "
            "[events](calls.md#events-for-every-instance) wait for a silent listener."},
           {"wait", "duration, 1s to 24h", "none",
-           "How long the jobs of a [pool](jobs.md#options) wait while it has no worker."},
+           "How long calls [wait](reliability.md#wait-for-a-service) while the service has no "
+           "instance, or a pool has no worker. Without it, `calls.wait` applies."},
           {"lost_after", "duration, 1s to 24h", "`gossip.dead_after`",
            "How long a pool's worker may be unreachable before its jobs count as lost."},
           {"reruns", "0 to 100", "`0`",

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/units.h"
 #include "config/access.h"
 #include "config/machine.h"
 #include "config/settings.h"
@@ -103,6 +104,22 @@ void read_shared_policies(const YamlNode& list, MeshFile& file, Problems& proble
         "timeout",     "outage_timeout", "domain", "wait",   "lost_after", "reruns",
         "run_timeout", "job_memory",     "spread", "queries"};
     YamlNode policies = list;  // without the keys that are refused
+    // Older routers ignore this entry. A new key at the top would make them refuse all calls.
+    const auto take_wait = [&](const YamlNode& item) {
+        const YamlNode* name = item.find("name");
+        if (name == nullptr || name->text != "*") {
+            return false;
+        }
+        const Section all(item, "a map with `name` and `wait`", problems);
+        all.check_keys({"name", "wait"});
+        file.wait = all.read_duration("wait", {base::Duration{}, std::chrono::hours(24)});
+        return true;
+    };
+    for (std::size_t i = policies.items.size(); i-- > 0;) {
+        if (take_wait(policies.items[i])) {
+            policies.items.erase(policies.items.begin() + static_cast<std::ptrdiff_t>(i));
+        }
+    }
     for (YamlNode& item : policies.items) {
         check_shared_keys(Section(item, "a map with `name` and `policy`", problems), keys,
                           names_of(keys_of("service")));
@@ -139,6 +156,9 @@ std::vector<std::pair<std::string, std::string>> MeshFile::values() const {
     }
     for (const auto& [service, policy] : policies) {
         all.emplace_back("policy", service + ": " + policy.text());
+    }
+    if (wait) {
+        all.emplace_back("calls.wait", base::format_duration(*wait));
     }
     if (state_readers) {
         all.emplace_back("state_readers", envelope::flow_list(*state_readers));

@@ -74,7 +74,7 @@ constexpr std::array<PolicyOption, 14> policy_options{{
     {"retry", YamlNode::Kind::map, "a map such as `{attempts: 3}`"},
     {"timeout", YamlNode::Kind::scalar, "a duration such as `5s`"},
     {"outage_timeout", YamlNode::Kind::scalar, "a duration such as `15m`"},
-    {"wait", YamlNode::Kind::scalar, "a duration such as `10m`", true},
+    {"wait", YamlNode::Kind::scalar, "a duration such as `10m`"},
     {"lost_after", YamlNode::Kind::scalar, "a duration such as `2m`", true},
     {"reruns", YamlNode::Kind::scalar, "a number such as `2`", true},
     {"run_timeout", YamlNode::Kind::scalar, "a duration such as `10m`", true},

@@ -189,6 +189,10 @@ std::vector<Setting> make_settings() {
         setting("check", CheckType{}, FIELD(router.check),
                 "How this machine checks its instances with an address. Each service can have a "
                 "`check` of its own, which changes only the values that it names."),
+        setting(
+            "calls.wait", Time{seconds(0), hours(24)}, FIELD(router.wait),
+            "How long calls [wait](reliability.md#wait-for-a-service) for a service that has no "
+            "instance. With `0s`, the issuer's value applies, if there is one."),
         setting("balance.request_timeout", Time{milliseconds(10), hours(1)},
                 FIELD(router.request_timeout),
                 "How long a request without an answer counts as in flight, for `least-conn`."),

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/units.h"
 #include "config/settings.h"
 
 namespace jetway::config {
@@ -52,6 +53,7 @@ MachineConfig SharedConfig::combine(MachineConfig own) const {
     }
     router::Options& router = own.router;
     router.keeps_members = true;
+    router.wait = file_.wait.value_or(router.wait);
     router.access.rules.insert(router.access.rules.begin(), file_.access.begin(),
                                file_.access.end());
     router.access.state_readers = file_.state_readers;
@@ -113,6 +115,9 @@ std::vector<router::ProcessFigures::Setting> SharedConfig::sources(const Machine
                        own.written.contains(path)              ? of_machine
                        : file_.settings.written.contains(path) ? of_mesh
                                                                : "default"});
+    }
+    if (file_.wait) {
+        all.push_back({"calls.wait", base::format_duration(*file_.wait), of_mesh});
     }
     if (own.names.endpoints != combined.names.endpoints) {
         all.push_back({"names.answer", "doors", "the access rules of mesh.yml"});

@@ -204,6 +204,8 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
             : key == "jobs"        ? cursor.read_boolean(catalog.jobs)
             : key == "ownsJobs"    ? cursor.read_boolean(catalog.owns_jobs)
             : key == "transfers"   ? cursor.read_boolean(catalog.transfers)
+            : key == "waitMs"      ? cursor.read_unsigned(catalog.wait_ms)
+            : key == "flows"       ? cursor.read_boolean(catalog.flows)
             : key == "topics"      ? cursor.read_boolean(catalog.takes_feeds)
             : key == "direct"      ? cursor.read_boolean(catalog.direct)
             : key == "filters"     ? cursor.read_boolean(catalog.filters)
@@ -412,7 +414,8 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
                (catalog.owns_jobs ? 1U : 0U) + (catalog.transfers ? 1U : 0U) +
                (catalog.ephemeral ? 1U : 0U) + (catalog.takes_feeds ? 1U : 0U) +
                (catalog.role_proof.empty() && !catalog.confined ? 0U : 1U) +
-               (catalog.farewell.empty() ? 0U : 1U));
+               (catalog.farewell.empty() ? 0U : 1U) + (catalog.flows ? 1U : 0U) +
+               (catalog.wait_ms != 0 ? 1U : 0U));
     packer.text("machineId").text(catalog.machine_id);
     packer.text("incarnation").number(catalog.incarnation);
     packer.text("revision").number(catalog.revision);
@@ -434,6 +437,12 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
     }
     if (catalog.transfers) {
         packer.text("transfers").boolean(true);
+    }
+    if (catalog.wait_ms != 0) {
+        packer.text("waitMs").number(catalog.wait_ms);
+    }
+    if (catalog.flows) {
+        packer.text("flows").boolean(true);
     }
     if (catalog.takes_feeds) {
         packer.text("topics").boolean(true);

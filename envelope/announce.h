@@ -90,6 +90,8 @@ struct Catalog {
     base::Bytes raw;
     bool ephemeral = false;    // its own word, so no permission may depend on it
     base::Bytes role_proof{};  // a signature with its certificate, if it has roles
+    std::uint64_t wait_ms = 0;  // the issuer's `calls.wait`
+    bool flows = false;         // its router takes messages in flows
     bool transfers = false;    // its router reports the jobs and answers that it carries
     std::string farewell{};    // why an agent leaves, in its own words
     bool confined = false;     // its neighbours set this by its certificate

@@ -253,6 +253,19 @@ void shorten_timeout(base::Bytes& body, EnvelopeView& view, base::Duration by) {
     }
 }
 
+void append_error(base::Bytes& to, const ErrorFields& error) {
+    const bool has_mark = error.has_begun || error.is_not_run;
+    Packer packer(to);
+    packer.map(has_mark ? 5 : 4);
+    packer.text("code").text(error.code);
+    packer.text("message").text(error.message);
+    packer.text("at").text(error.at);
+    packer.text("destination").text(error.destination);
+    if (has_mark) {
+        packer.text(error.has_begun ? "begun" : "notRun").boolean(true);
+    }
+}
+
 void append_envelope(base::Bytes& to, const EnvelopeFields& fields) {
     constexpr std::size_t usual_keys_size = 160;
     if (to.empty()) {
@@ -287,15 +300,8 @@ void append_envelope(base::Bytes& to, const EnvelopeFields& fields) {
     raw("inReplyTo", fields.in_reply_to);
     raw("headers", fields.headers);
     if (fields.error != nullptr) {
-        const bool has_mark = fields.error->has_begun || fields.error->is_not_run;
-        packer.text("error").map(has_mark ? 5 : 4);
-        packer.text("code").text(fields.error->code);
-        packer.text("message").text(fields.error->message);
-        packer.text("at").text(fields.error->at);
-        packer.text("destination").text(fields.error->destination);
-        if (has_mark) {
-            packer.text(fields.error->has_begun ? "begun" : "notRun").boolean(true);
-        }
+        packer.text("error");
+        append_error(to, *fields.error);
     }
     if (fields.timeout_ms != 0) {
         packer.text("timeoutMs").number(fields.timeout_ms);

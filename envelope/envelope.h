@@ -70,7 +70,12 @@ struct ErrorFields {
     bool has_begun = false;   // a handler had begun, or may have got a copy
     std::string cause{};      // only clients set it: see base/cause.h
     bool is_not_run = false;  // its first router knows that no handler gets the envelope
+
+    friend bool operator==(const ErrorFields&, const ErrorFields&) = default;
 };
+
+// Appends the map.
+void append_error(base::Bytes& to, const ErrorFields& error);
 
 // The fields of a new envelope. Empty ones are left out. Each ByteView is one raw msgpack value.
 struct EnvelopeFields {

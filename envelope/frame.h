@@ -42,6 +42,9 @@ enum class Kind : std::uint8_t {
     discard = 24,
     topic = 25,
     renew = 26,
+    settled = 27,
+    flow = 28,
+    progress = 29,
 };
 
 namespace flag {
@@ -56,6 +59,8 @@ inline constexpr std::uint8_t all = 31;
 inline constexpr std::uint8_t is_protected = 32;
 // With a protected frame: its sender has kept a copy, and can choose another machine for it.
 inline constexpr std::uint8_t returnable = 64;
+// From a program: it wants SETTLED for this envelope. To a program: it must report on it in PROGRESS.
+inline constexpr std::uint8_t settles = 128;
 }  // namespace flag
 
 // A PIECE has its lane in `hops`, and flags of its own.

@@ -17,12 +17,12 @@ namespace {
 using base::Error;
 using base::Result;
 
-constexpr std::array<std::string_view, 30> hello_keys = {
+constexpr std::array<std::string_view, 32> hello_keys = {
     "protocol",     "role",    "machineId", "incarnation",  "services", "token",     "session",
     "received",     "address", "limits",    "catalogParts", "streams",  "carries",   "connect",
     "introduction", "to",      "pieces",    "idlePings",    "records",  "calls",     "accept",
     "jobs",         "direct",  "observed",  "idleMs",       "dialPort", "ownFrames", "lastPath",
-    "backlog",      "topics"};
+    "backlog",      "topics",  "flows",     "earlier"};
 
 Error bad_hello(std::string detail) {
     return {"bad-hello", std::move(detail)};
@@ -130,6 +130,12 @@ bool read_hello_key(Cursor& cursor, std::string_view key, Hello& hello, bool& ro
     }
     if (key == "calls") {
         return cursor.read_boolean(hello.calls);
+    }
+    if (key == "flows") {
+        return cursor.read_boolean(hello.flows);
+    }
+    if (key == "earlier") {
+        return cursor.read_unsigned(hello.earlier);
     }
     if (key == "topics") {
         return cursor.read_boolean(hello.topics);
@@ -313,7 +319,8 @@ void append_hello(base::Bytes& to, const Hello& hello) {
                (hello.direct ? 1U : 0U) + (hello.observed.empty() ? 0U : 1U) +
                (hello.idle_ms == 0 ? 0U : 1U) + (hello.dial_port == 0 ? 0U : 1U) +
                (hello.own_frames ? 1U : 0U) + (hello.last_path ? 1U : 0U) +
-               (hello.backlog ? 1U : 0U) + (hello.topics ? 1U : 0U));
+               (hello.backlog ? 1U : 0U) + (hello.topics ? 1U : 0U) + (hello.flows ? 1U : 0U) +
+               (hello.earlier == 0 ? 0U : 1U));
     packer.text("protocol").array(hello.protocol.size());
     for (const std::uint64_t version : hello.protocol) {
         packer.number(version);
@@ -363,6 +370,12 @@ void append_hello(base::Bytes& to, const Hello& hello) {
     }
     if (hello.backlog) {
         packer.text("backlog").boolean(true);
+    }
+    if (hello.flows) {
+        packer.text("flows").boolean(true);
+    }
+    if (hello.earlier != 0) {
+        packer.text("earlier").number(hello.earlier);
     }
     if (hello.topics) {
         packer.text("topics").boolean(true);

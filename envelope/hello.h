@@ -55,6 +55,8 @@ struct Hello {
     bool last_path = false;   // this direct link may carry routes and records
     bool backlog = false;     // the sender understands BACKLOG, DISCARD and allowances
     bool topics = false;      // the sender understands TOPIC
+    bool flows = false;       // the sender understands SETTLED, FLOW and PROGRESS
+    std::uint64_t earlier = 0;  // envelopes that earlier connections of this session have brought
 };
 
 // Errors have the code `bad-hello`. A reserved name, too many services, a key that comes twice, and

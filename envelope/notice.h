@@ -16,6 +16,8 @@ inline constexpr std::string_view copied = "copied";
 inline constexpr std::string_view cancelled = "cancelled";
 inline constexpr std::string_view answered = "answered";
 inline constexpr std::string_view returned = "return";
+inline constexpr std::string_view receipt = "receipt";
+inline constexpr std::string_view probe = "flow-probe";  // it has the tag of its flow
 inline constexpr std::string_view pool_return = "pool-return";
 inline constexpr std::string_view pool_watch = "pool-watch";
 inline constexpr std::string_view pool_jobs = "pool-jobs";
@@ -31,6 +33,7 @@ enum class Subject : std::uint8_t {
     copies,        // of requests that have taken a second route
     cancellation,  // of one request; its `source` is the caller
     request,       // one that is answered, returned or watched
+    flow,
     job_notes,
     wanted_slots,   // from a caller's router
     offered_slots,  // from a worker's router
@@ -46,6 +49,9 @@ constexpr Subject subject_of(std::string_view code) {
     }
     if (code == answered || code == returned || code == pool_return || code == pool_watch) {
         return request;
+    }
+    if (code == receipt || code == probe) {
+        return flow;
     }
     return code == pool_jobs   ? job_notes
            : code == cancelled ? cancellation

@@ -123,7 +123,7 @@ std::optional<Discard> read_discard(base::ByteView body) {
 }
 
 void append_return(base::Bytes& to, base::ByteView body, const EnvelopeView& view,
-                   std::string_view own_address) {
+                   std::string_view own_address, std::uint64_t number) {
     const bool is_request = view.timeout_at != 0 && !view.id.empty();
     base::Bytes entries;
     std::uint32_t count = 0;
@@ -142,7 +142,11 @@ void append_return(base::Bytes& to, base::ByteView body, const EnvelopeView& vie
         }
     }
     Packer packer(to);
-    packer.map(is_request ? 4 : 3).text("destination").text(view.destination);
+    packer.map(3U + (is_request ? 1U : 0U) + (number != 0 ? 1U : 0U));
+    packer.text("destination").text(view.destination);
+    if (number != 0) {
+        packer.text("number").number(number);
+    }
     if (is_request) {
         packer.text("id").raw(view.id);
     }

@@ -62,6 +62,6 @@ std::optional<Discard> read_discard(base::ByteView body);
 
 // Appends the RETURN for an envelope of the client at `own_address`. `view` was read from `body`.
 void append_return(base::Bytes& to, base::ByteView body, const EnvelopeView& view,
-                   std::string_view own_address);
+                   std::string_view own_address, std::uint64_t number = 0);
 
 }  // namespace jetway::envelope

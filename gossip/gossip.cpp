@@ -182,6 +182,15 @@ void Gossip::set_direct(bool makes_direct_links, base::Instant now) {
     }
 }
 
+void Gossip::set_mesh_wait(base::Duration wait, base::Instant now) {
+    if (wait != mesh_wait_) {
+        begin_call(now);
+        make_own_catalog();
+        mesh_wait_ = wait;
+        revise_own_catalog();
+    }
+}
+
 void Gossip::set_stopping(base::Instant now) {
     begin_call(now);
     make_own_catalog();
@@ -249,6 +258,8 @@ void Gossip::replace_own_catalog(std::uint64_t incarnation, std::uint64_t revisi
     catalog->stopping = stopping_;
     catalog->farewell = farewell_;
     catalog->calls = catalog->jobs = catalog->owns_jobs = catalog->transfers = true;
+    catalog->flows = true;
+    catalog->wait_ms = static_cast<std::uint64_t>(mesh_wait_ / std::chrono::milliseconds(1));
     catalog->takes_feeds = true;
     for (const std::string& name : own_topics_) {
         catalog->topics.emplace_back().service.name = name;

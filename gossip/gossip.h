@@ -110,6 +110,8 @@ public:
     void set_addresses(std::vector<std::string> addresses, base::Instant now);
     // Our catalog says whether this router makes direct links.
     void set_direct(bool makes_direct_links, base::Instant now);
+    // Our catalog says how long the calls of the whole mesh wait for a service.
+    void set_mesh_wait(base::Duration wait, base::Instant now);
     // Our catalog says whether this machine is ephemeral or confined, and carries the proof of its roles.
     void set_claims(const envelope::Claims& claims, base::Bytes role_proof, base::Instant now);
     // `watch` sees each new catalog of another machine before the rules filter it. It may change that of a confined neighbour, and returns the reason if it has refused a part.
@@ -339,6 +341,7 @@ private:
     std::uint64_t selected_version_ = 1;
     bool stopping_ = false;
     std::string farewell_;
+    base::Duration mesh_wait_{};
     bool makes_direct_links_ = false;
     bool is_ephemeral_ = false;
     bool is_confined_ = false;

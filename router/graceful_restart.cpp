@@ -74,6 +74,7 @@ void GracefulRestart::discard_unread(Connection& client, base::Instant now) {
     output.for_each_unwritten([&counts](const envelope::Frame& frame) {
         envelope::EnvelopeView view;
         if (frame.kind == envelope::Kind::envelope &&
+            (frame.flags & envelope::flag::settles) == 0 &&
             envelope::read_envelope(frame.body, view) == nullptr && view.error.empty() &&
             view.timeout_at == 0 && !view.destination.starts_with(envelope::client_prefix)) {
             ++counts[{std::string(envelope::split_address(view.destination).service),
@@ -102,6 +103,7 @@ bool GracefulRestart::hand_back(base::Instant now) {
         const Connection* client = of_.connections.find(entry.transit.from);
         if (client == nullptr || !client->is_handed_over || !client->terminal.up() ||
             (entry.transit.flags & envelope::flag::possible_duplicate) != 0 ||
+            entry.transit.delivery.report_to.kind == ReportTo::Kind::hairpin ||
             entry.view().destination.ends_with('*')) {
             return false;
         }
@@ -116,7 +118,8 @@ bool GracefulRestart::hand_back(base::Instant now) {
     of_.forwarder.hand_over(goes_back, now, [&](const Transit& transit) {
         Connection& client = *of_.connections.find(transit.from);
         base::Bytes body;
-        envelope::append_return(body, transit.body, transit.view, client.address);
+        envelope::append_return(body, transit.body, transit.view, client.address,
+                                transit.delivery.report_to.number);
         client.terminal.send_control(envelope::Kind::returned, body, now);
         of_.connections.list_for_write(client);
     });
@@ -129,6 +132,10 @@ void GracefulRestart::keep_left_behind(base::Instant now) {
         const Connection* sender = of_.connections.find(entry.transit.from);
         const envelope::EnvelopeView view = entry.view();
         const bool has_ended = sender == nullptr || !sender->terminal.up();
+        if (entry.transit.delivery.report_to.kind == ReportTo::Kind::hairpin ||
+            (entry.transit.delivery.order != 0 && entry.transit.from == 0)) {
+            return true;
+        }
         return entry.transit.trust == Trust::local && entry.transit.origin == Origin::service &&
                !view.destination.ends_with('*') &&
                (has_ended ? !view.reply_to.empty() || view.timeout_at == 0
@@ -151,7 +158,8 @@ void GracefulRestart::keep_left_behind(base::Instant now) {
                                 .flags = transit.flags,
                                 .is_protected = transit.is_protected,
                                 .is_watched = is_watched,
-                                .job = transit.job.id});
+                                .job = transit.job.id,
+                                .delivery = transit.delivery});
     });
 }
 
@@ -192,19 +200,14 @@ Handover GracefulRestart::take_handover(base::Instant now) {
                       .awaited_pools = of_.services.awaited(),
                       .protected_calls = of_.forwarder.protected_calls().store(),
                       .kept_jobs = of_.farm.jobs().store(),
-                      .awaited_answers = of_.forwarder.confinement().store()};
+                      .awaited_answers = of_.forwarder.confinement().store(),
+                      .delivery = of_.forwarder.delivery().store(now),
+                      .forgotten = of_.table.forgotten()};
     of_.connections.for_each([&](const Connection& client) {
         if (!client.is_handed_over || !client.terminal.up()) {
             return;
         }
-        const ForwardingState& state = client.forwarding;
-        ClientSession session{.session = client.session,
-                              .owner = client.owner,
-                              .number = client.client_number,
-                              .received = state.envelopes_in,
-                              .services = {state.detached.begin(), state.detached.end()},
-                              .protected_callers = state.protected_callers.store(),
-                              .has_called_protected = state.has_called_protected};
+        ClientSession session = session_of(client);
         for (const std::string& name : of_.services.attachments().names(client.terminal.id())) {
             session.services.push_back(name);
             if (!was_drained_) {
@@ -230,6 +233,9 @@ void GracefulRestart::take_over(Handover handover, base::Duration age, base::Ins
     if (handover.machine != of_.options.machine) {
         return;
     }
+    for (const std::size_t hash : handover.forgotten) {
+        of_.table.note_forgotten(hash);
+    }
     const base::Duration shift = now - age - handover.made_at;
     if (age < Availability::restart_timeout) {  // or else the workers report their jobs
         of_.farm.pools().running().restore(handover.jobs, shift, now);
@@ -242,7 +248,11 @@ void GracefulRestart::take_over(Handover handover, base::Duration age, base::Ins
     if (age < job_watch_time) {
         of_.gossip.set_continues(handover.incarnation, now);
     }
-    for (const LeftEnvelope& envelope : handover.envelopes) {
+    of_.forwarder.delivery().restore(std::move(handover.delivery), handover.incarnation, age, now);
+    for (LeftEnvelope& envelope : handover.envelopes) {
+        if (age >= ClientSessions::lifetime) {  // another program may get the number of its sender
+            envelope.delivery.report_to = {};
+        }
         const base::Duration watch_time =
             envelope.job != 0 ? job_watch_time : Availability::restart_timeout;
         if (age < (envelope.is_watched ? watch_time : std::chrono::hours(1))) {

@@ -32,7 +32,7 @@ public:
         ConnectionTable& connections;
         services::LocalServices& services;
         gossip::Gossip& gossip;
-        const RouteTable& table;
+        RouteTable& table;
         Forwarder& forwarder;
         Farm& farm;
         Returning& returning;

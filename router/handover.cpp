@@ -34,6 +34,28 @@ struct nlohmann::adl_serializer<std::shared_ptr<jetway::base::Bytes>> {
     }
 };
 
+template <>
+struct nlohmann::adl_serializer<std::shared_ptr<const jetway::envelope::ErrorFields>> {
+    using Error = jetway::envelope::ErrorFields;
+    static void to_json(json& to, const std::shared_ptr<const Error>& error) {
+        jetway::base::Bytes packed;
+        if (error != nullptr) {
+            append_error(packed, *error);
+        }
+        to = json::binary(packed);
+    }
+    static void from_json(const json& from, std::shared_ptr<const Error>& error) {
+        const jetway::base::Bytes& packed = from.get_binary();
+        error = packed.empty()
+                    ? nullptr
+                    : std::make_shared<const Error>(jetway::envelope::read_error(packed));
+    }
+};
+
+namespace jetway::envelope {
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Fate, first, count, kind, error)
+}  // namespace jetway::envelope
+
 namespace jetway::router {
 
 // The names of these members are the keys of the format. The keys of protected calls are part of it,
@@ -51,6 +73,8 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Handover, machine, incarnation, made_at, made
                                    jobs, envelopes, awaited_pools, protected_calls)
 
 // Routers of 0.2.0 neither write nor read these. A missing key gets its default, so more can be added.
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(ReportTo, party, number, kind)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(DeliveryMark, order, report_to)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(JobTicket, job, attempt, number, owner_incarnation,
                                                 worker_incarnation, loss_timeout_ms, has_reruns,
                                                 has_known_receiver, has_several_receivers, receiver,
@@ -61,7 +85,7 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(JobRequest, service, source, ans
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(OwnedJob, request, attempt, reruns, lost_workers,
                                                 receiver, loss_timeout, is_cancelled, has_timed_out,
                                                 body, flags, hops, arrived, sent_at, wait_left,
-                                                runs_apart, run_timeout)
+                                                runs_apart, run_timeout, report_to)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(SentAttempt, ticket, request, machine, worker,
                                                 running_since)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(OwnedJobs::Stored, jobs, attempts)
@@ -88,6 +112,30 @@ void from_json(const nlohmann::json& from, JobAttempts::Stored& stored) {
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(KeptJobs, incarnations, owned, attempts, answers,
                                                 concluded)
 
+// A backlog can have a million messages, so each is an array.
+void to_json(nlohmann::json& to, const StoredLane::Message& one) {
+    const auto& [order, report_to, flags, hops] = one.kept;
+    to = nlohmann::json::array({one.number, order, report_to.party, report_to.number,
+                                report_to.kind, flags, hops, one.body});
+}
+
+void from_json(const nlohmann::json& from, StoredLane::Message& one) {
+    one = {
+        {from.at(1), {from.at(2), from.at(3), from.at(4)}, from.at(5), from.at(6)}, from.at(0), {}};
+    from.at(7).get_to(one.body);
+}
+
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(StoredLane::Flow, id, machine, incarnation,
+                                                is_protected, is_closed, next, received, round,
+                                                messages)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(StoredLane, source, destination, flows, parked)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Share::Run, count, order, wants_answer)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Share, client, part, open, begun)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Inflow, id, source, destination, is_protected,
+                                                is_local, next, closed, is_awaited, is_restored,
+                                                is_unknown, is_shared, services, shares, history)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(StoredDelivery, lanes, inflows, reports, order)
+
 std::string write_handover(const Handover& handover) {
     nlohmann::json all = handover;
     all["format"] = format;
@@ -102,7 +150,13 @@ std::string write_handover(const Handover& handover) {
     }
     for (std::size_t i = 0; i < handover.envelopes.size(); ++i) {
         all["envelopes"][i]["job"] = handover.envelopes[i].job;
+        all["envelopes"][i]["delivery"] = handover.envelopes[i].delivery;
     }
+    for (std::size_t i = 0; i < handover.clients.size(); ++i) {
+        all["clients"][i]["earlier"] = handover.clients[i].earlier;
+    }
+    all["delivery"] = handover.delivery;
+    all["forgotten"] = handover.forgotten;
     std::string bytes;
     nlohmann::json::to_msgpack(all, bytes);
     return bytes;
@@ -126,7 +180,15 @@ std::optional<Handover> read_handover(const std::string& bytes) {
         }
         for (std::size_t i = 0; i < handover.envelopes.size(); ++i) {
             handover.envelopes[i].job = all.at("envelopes").at(i).value("job", JobId{0});
+            handover.envelopes[i].delivery =
+                all.at("envelopes").at(i).value("delivery", DeliveryMark());
         }
+        for (std::size_t i = 0; i < handover.clients.size(); ++i) {
+            handover.clients[i].earlier =
+                all.at("clients").at(i).value("earlier", std::uint64_t{0});
+        }
+        handover.delivery = all.value("delivery", StoredDelivery());
+        handover.forgotten = all.value("forgotten", handover.forgotten);
         return handover;
     } catch (const nlohmann::json::exception&) {
         return std::nullopt;

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "router/connections/client_sessions.h"
+#include "router/delivery/delivery.h"
 #include "router/forwarding/confinement.h"
 #include "router/forwarding/protected_calls.h"
 #include "router/forwarding/transit.h"
@@ -27,6 +28,8 @@ struct Handover {
     std::vector<ProtectedCalls::Stored> protected_calls{};
     KeptJobs kept_jobs{};
     Confinement::Awaited awaited_answers{};
+    StoredDelivery delivery{};
+    std::vector<std::size_t> forgotten{};  // see RouteTable: calls wait for these services
 };
 
 std::string write_handover(const Handover& handover);

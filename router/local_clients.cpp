@@ -116,6 +116,10 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
         of_.close(connection, "forbidden", *why);
         return;
     }
+    const bool has_flows = hello.flows && hello.backlog && !connection.session.empty();
+    if (has_flows) {
+        end_namesake(connection);
+    }
     const std::optional<ClientSession> before = of_.restart.sessions().take(connection, of_.now);
     of_.connections.name_client(
         connection,
@@ -137,6 +141,14 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
     if (hello.backlog) {
         connection.terminal.widen_queue();
     }
+    ours.flows = connection.forwarding.flows.is_on = has_flows && ours.backlog;
+    if (ours.flows) {
+        by_session_[{connection.session, connection.owner}] = connection.terminal.id();
+        // An older router has not kept the fates of the earlier envelopes.
+        const bool goes_on = of_.forwarder.delivery().on_connected(connection) && before;
+        ours.earlier = connection.forwarding.flows.earlier =
+            goes_on ? before->earlier + before->received : 0;
+    }
     if (before) {
         continue_session(connection, *before);
         ours.session = hello.session;
@@ -154,6 +166,51 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
         of_.refresh_table();
         of_.forwarder.on_table_changed(of_.now);
     }
+}
+
+// The program has noticed before this router that its connection is broken.
+void LocalClients::end_namesake(const Connection& client) {
+    const auto found = by_session_.find({client.session, client.owner});
+    if (Connection* former =
+            found != by_session_.end() ? of_.connections.find(found->second) : nullptr) {
+        of_.close(*former, "duplicate", "the session goes on with another connection");
+    }
+}
+
+void LocalClients::on_ended(Connection& client) {
+    Delivery& delivery = of_.forwarder.delivery();
+    for (envelope::Discard& lost : of_.forwarder.backlogs().on_ended(client)) {
+        if (delivery.inflows().open_at(client.client_number, lost.service) == 0) {
+            of_.forwarder.discards().report(std::move(lost), &client, of_.now);
+        }
+    }
+    if (!client.forwarding.flows.is_on) {
+        return;
+    }
+    by_session_.erase({client.session, client.owner});
+    const std::string& code = client.terminal.closing_code();
+    const bool has_said_goodbye = code == "shutdown" && !client.is_handed_over;
+    for (const std::string& name : of_.services.attachments().names(client.terminal.id())) {
+        client.note_detached(name);
+    }
+    const bool is_kept = !has_said_goodbye && of_.restart.sessions().keep(client, of_.now);
+    if (!client.is_handed_over) {  // else the next router learns how far it has got
+        delivery.on_ended(client, has_said_goodbye,
+                          is_kept ? of_.now + ClientSessions::lifetime : base::Instant::min(),
+                          of_.now);
+    }
+}
+
+void LocalClients::on_progress(Connection& connection, base::ByteView body) {
+    const std::optional<envelope::Progress> progress = envelope::read_progress(body);
+    if (!progress || !connection.forwarding.flows.is_on) {
+        ++connection.terminal.counters().skipped;
+        return;
+    }
+    if (progress->is_closing) {
+        of_.refresh_table();
+    }
+    of_.forwarder.delivery().on_progress(connection, *progress, of_.now);
 }
 
 void LocalClients::continue_session(Connection& client, const ClientSession& session) {

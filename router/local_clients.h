@@ -55,6 +55,9 @@ public:
     void on_backlog(Connection& connection, base::ByteView body);
     void on_discard(Connection& connection, base::ByteView body);
     void on_renew(Connection& connection, base::ByteView body);
+    void on_progress(Connection& connection, base::ByteView body);
+    // Call it before the client's services are detached.
+    void on_ended(Connection& client);
 
     // For a drain: asks the clients with a session what they are working on.
     void ask_for_work();
@@ -78,11 +81,13 @@ public:
 
 private:
     bool is_foreign(const Connection& connection, const std::string& service) const;
+    void end_namesake(const Connection& client);
     void continue_session(Connection& client, const ClientSession& session);
     Refused why_not_attach(const Connection& connection,
                            const std::vector<envelope::ServiceEntry>& services) const;
 
     Parts of_;
+    std::map<std::pair<std::string, std::string>, TerminalId> by_session_;  // and owner; with flows
     std::vector<TerminalId> to_connect_;  // clients whose connection shall lead to a service
 };
 

@@ -73,7 +73,8 @@ void add_outbound_jobs(Outbound& all, const Farm& farm) {
 }  // namespace
 
 Outbound Outbound::of(const Router& router, base::Instant opened_until) {
-    Outbound all{.has_envelopes = router.forwarder().flow().held().waiting() > 0};
+    Outbound all{.has_envelopes = router.forwarder().flow().held().waiting() > 0 ||
+                                  router.forwarder().delivery().has_messages_under_way()};
     add_outbound_streams(all, router.stream_ends(), opened_until);
     add_outbound_links(all, router);
     add_outbound_jobs(all, router.farm());
@@ -89,6 +90,7 @@ void Dropped::add(const Handover& left, bool has_successor) {
     for (const LeftEnvelope& envelope : left.envelopes) {
         ++(envelope.job != 0 ? unsent_jobs : messages);
     }
+    messages += left.delivery.unreceived();
     answers +=
         static_cast<std::uint64_t>(std::ranges::count_if(left.kept_jobs.answers, is_undelivered));
     const auto& [jobs, attempts] = left.kept_jobs.owned;

@@ -117,6 +117,7 @@ Router::Router(Options options, base::Random random, base::Instant now,
                 forwarder_) {
     calls_.attach(farm_);
     forwarder_.addresses().set_request_reader(traits_of_request);
+    forwarder_.delivery().start(options_.flow_secret ^ base::Random(random).next(), now);
     calls_.tracer().seed(random);
     streams_.set_tracer(calls_.tracer());
     options_.access.roles = records_.roles().lookup();
@@ -158,6 +159,8 @@ void Router::apply_roles() {
 // Tells gossip whether this router makes direct links, and whether it relays.
 void Router::apply_mesh_role() {
     gossip_.set_direct(options_.direct_links, now_);
+    gossip_.set_mesh_wait(options_.issuer == options_.machine ? options_.wait : base::Duration{},
+                          now_);
     gossip_.set_transit(options_.relays && !services_.drains().stops_transit(), now_,
                         services_.drains().all() != nullptr);
     direct_paths_.reconfigure();
@@ -211,6 +214,7 @@ void Router::on_bytes(TerminalId id, base::ByteView bytes,
     const std::uint64_t pongs = connection->terminal.counters().pongs;
     const bool was_silent = connection->terminal.silent();
     connection->terminal.on_bytes(bytes, owner, now, *this);
+    forwarder_.end_run();
     if (connection->terminal.output().has_waiting()) {  // a PONG
         connections_.list_for_write(*connection);
     }
@@ -274,12 +278,10 @@ void Router::on_ended(Connection& connection) {
     }
     limits_.on_ended(connection);
     const terminal::Terminal& terminal = connection.terminal;
+    clients_.on_ended(connection);
     services_.detach_all(terminal.id());
     record_services();
     forwarder_.flow().forget({.service = terminal.id(), .link = 0});
-    for (envelope::Discard& lost : forwarder_.backlogs().on_ended(connection)) {
-        forwarder_.discards().report(std::move(lost), &connection, now_);
-    }
     farm_.pools().on_client_ended(connection, now_);
     topics_.on_client_ended(terminal.id());
     if (connection.kind != LinkKind::ordinary) {
@@ -465,7 +467,9 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
 
 [[gnu::noinline]] void Router::on_other_frame(Connection& connection,
                                               const envelope::Frame& frame) {
-    has_news_ = has_news_ || (frame.kind != Kind::ack && frame.kind != Kind::stream);
+    forwarder_.end_run();
+    has_news_ = has_news_ || (frame.kind != Kind::ack && frame.kind != Kind::stream &&
+                              frame.kind != Kind::progress);
     if (connection.arrival.claims.limits && connection.terminal.is_router()) {
         if (const Refused why = why_not_confined_frame(connection, frame)) {
             has_news_ = true;
@@ -514,6 +518,9 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
             break;
         case Kind::renew:
             clients_.on_renew(connection, frame.body);
+            break;
+        case Kind::progress:
+            clients_.on_progress(connection, frame.body);
             break;
         case Kind::work:
             clients_.on_work(connection, frame.body);
@@ -837,8 +844,10 @@ void Router::end_turn(base::Instant now) {
     const bool may_reroute = std::ranges::any_of(peering_.suspects(), [this](LinkId link) {
         return peering_.neighbours().find(link)->kept_bytes() > 0;
     });
-    if (forwarder_.waiting() > 0 || !forwarder_.flow().empty() || may_reroute ||
-        peering_.neighbours().has_tunnels() ||
+    // Calls wait only for a service that the table has had.
+    const bool may_wait = options_.wait > base::Duration{} || !options_.issuer.empty();
+    if (may_wait || forwarder_.waiting() > 0 || !forwarder_.flow().empty() || may_reroute ||
+        peering_.neighbours().has_tunnels() || forwarder_.delivery().next_deadline() <= now ||
         availability_.returning().needs_update(gossip_, now) ||
         table_.backlog(services_) > most_changes) {
         refresh();

@@ -6,6 +6,8 @@ namespace jetway::router {
 void Router::announce_stop(base::Instant now) {
     begin_call(now);
     restart_.begin_stop(now);
+    availability_.announce_stop();
+    forwarder_.on_table_changed(now);
     stream_ends_.send_callers_back();
     direct_paths_.announce_stop();
     gossip_.set_services([this] { return own_catalog(); }, now);
@@ -46,6 +48,7 @@ void Router::begin_shutdown(base::Instant now) {
     // Envelopes that wait for another router would end with this one. Their senders must hear of it.
     refresh();
     availability_.stop();
+    forwarder_.delivery().stop(now);
     farm_.pools().stop(now);
     forwarder_.on_table_changed(now);
     topics_.stop();
@@ -56,7 +59,7 @@ void Router::begin_shutdown(base::Instant now) {
 }
 
 bool Router::drained() const {
-    bool empty = forwarder_.waiting() == 0;
+    bool empty = forwarder_.waiting() == forwarder_.delivery().lanes().waiting();
     connections_.for_each([&](const Connection& connection) {
         const terminal::Terminal& terminal = connection.terminal;
         empty = empty && (terminal.for_streams() || terminal.output().size() == 0);

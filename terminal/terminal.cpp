@@ -172,6 +172,7 @@ bool Terminal::wants(Kind kind) const {
         case Kind::discard:
         case Kind::topic:
         case Kind::renew:
+        case Kind::progress:
             return !is_router();
         default:
             return false;
@@ -228,11 +229,21 @@ bool Terminal::take_beyond_limit(std::size_t size) {
     return take(size, options_->queue + (room > 0 ? room : alone_));
 }
 
+bool Terminal::admits(std::size_t size) {
+    return take(size, options_->queue) || (is_widened_ && take_beyond_limit(size));
+}
+
+void Terminal::send_in_order(const envelope::Header& header, base::ByteView body,
+                             const std::shared_ptr<base::Bytes>* owner, base::Instant now) {
+    output_.push(header, body, owner);
+    count_sent(envelope::header_size + header.pin.size() + body.size(), now);
+}
+
 bool Terminal::send(const envelope::Header& header, base::ByteView body,
                     const std::shared_ptr<base::Bytes>* owner, base::Instant now,
                     LinkSession* session) {
     const std::size_t size = envelope::header_size + header.pin.size() + body.size();
-    if (!take(size, options_->queue) && !(is_widened_ && take_beyond_limit(size))) {
+    if (!admits(size)) {
         return false;
     }
     const OutputQueue::Placed placed = output_.push(header, body, owner);

@@ -94,6 +94,11 @@ public:
               const std::shared_ptr<base::Bytes>* owner, base::Instant now,
               LinkSession* session = nullptr);
 
+    // The same in two steps. Between them, send_in_order() may queue a frame that belongs to the envelope.
+    bool admits(std::size_t size);
+    void send_in_order(const envelope::Header& header, base::ByteView body,
+                       const std::shared_ptr<base::Bytes>* owner, base::Instant now);
+
     // From now on, the queue has Options::large_frame_room().
     void widen_queue() { is_widened_ = true; }
 

@@ -77,7 +77,7 @@ void InstanceCheck::warn(Host& host) const {
     }
     if (!absent.empty()) {
         host.warn("no instance of " + some_names(absent) +
-                  " is up now, so new calls fail unless a pool lets them wait");
+                  " is up now, so new calls fail unless `wait` lets them wait for one");
     }
     for (const std::string& sentence : missing_versions(policies_, up_)) {
         host.warn(sentence);

@@ -155,7 +155,10 @@ private:
             row.known = received_then != nullptr;
             if (row.known) {
                 row.received = number_at(*received_then, "received");
-                row.on_its_way = row.sent > row.received ? row.sent - row.received : 0;
+                // What has taken another route may have arrived here, too.
+                const std::uint64_t done = std::max(
+                    row.received, number_at(link, "acknowledged") + number_at(link, "takenBack"));
+                row.on_its_way = row.sent - std::min(row.sent, done);
             }
             if (received_first != nullptr) {
                 check_not_more(row, number_at(*received_first, "received"), row.sent);

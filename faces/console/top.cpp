@@ -147,6 +147,7 @@ Json rates(const Json& before, const Json& after) {
             {"deliveredPerSecond", span.rate(envelopes_then, envelopes, "delivered")},
             {"refusedPerSecond", refused_in_all},
             {"waiting", number_at(envelopes, "waiting")},
+            {"messages", object_at(after, "messages")},
             {"queuedBytes", queued},
             {"streams", number_at(streams, "open")},
             {"streamBytesPerSecond", span.rate(streams_then, streams, "sentBytes") +
@@ -166,6 +167,7 @@ std::string top_text(const std::vector<Json>& routers, bool colour) {
     Json terminals = Json::array();
     Json links = Json::array();
     Json refusals = Json::array();
+    Json messages = Json::array();
     for (const Json& router : routers) {
         const std::string machine = text_at(router, "machineId");
         Json& row = machines.emplace_back(router);
@@ -177,6 +179,10 @@ std::string top_text(const std::vector<Json>& routers, bool colour) {
             for (const Json& one : list_at(router, list)) {
                 rows->emplace_back(one)["router"] = machine;
             }
+        }
+        if (const Json& own = object_at(router, "messages");
+            std::ranges::any_of(own, [](const Json& count) { return count != 0; })) {
+            messages.emplace_back(own)["router"] = machine;
         }
         for (const auto& [code, rate] : object_at(router, "refused").items()) {
             Json& refusal = refusals.emplace_back(rate);
@@ -222,6 +228,12 @@ std::string top_text(const std::vector<Json>& routers, bool colour) {
                 {"DOWN", "down", Form::number},
                 {"RESUMED", "resumed", Form::number},
                 {"RESENT", "resent", Form::number}});
+    add(messages, {{"MACHINE", "router"},
+                   {"UNSETTLED MESSAGES", "unsettled", Form::count},
+                   {"COPIES", "keptBytes", Form::bytes},
+                   {"RESENT", "resent", Form::count},
+                   {"RELEASED", "released", Form::count},
+                   {"FAILED", "failed", Form::count}});
     add(refusals, {{"MACHINE", "router"},
                    {"REFUSED", "code"},
                    {"PER SECOND", "perSecond", Form::rate},

@@ -594,6 +594,17 @@ private:
                 number(all_, "missedEvents"));
         counter("jetway_discarded_total", "Envelopes and answers that programs here have given up.",
                 number(all_, "discarded"));
+        const Json& messages = at(all_, "messages");
+        gauge("jetway_messages_unsettled", "Messages from here that no handler has finished yet.",
+              number(messages, "unsettled"));
+        gauge("jetway_messages_kept_bytes", "The memory of their copies.",
+              number(messages, "keptBytes"));
+        counter("jetway_messages_resent_total", "Messages that were sent again after a loss.",
+                number(messages, "resent"));
+        counter("jetway_messages_released_total", "Messages that an ended instance has given back.",
+                number(messages, "released"));
+        counter("jetway_messages_failed_total", "Messages that have failed after they were sent.",
+                number(messages, "failed"));
     }
 
     // Programs choose names, keys and filters, so none of them is a label.

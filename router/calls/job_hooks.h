@@ -18,6 +18,7 @@
 #include <optional>
 
 #include "envelope/call.h"
+#include "envelope/flow.h"
 #include "router/calls/request_notice.h"
 #include "router/forwarding/decision.h"
 #include "router/forwarding/flow_control.h"
@@ -143,6 +144,8 @@ public:
     virtual Path protected_path_to(const MachineEntry& machine, base::Instant now) = 0;
     // Sends WORK to a client with a session, unless it still has to answer one.
     virtual void ask_for_work(TerminalId client, base::Instant now) = 0;
+    // Tells the sender of a job that it has ended.
+    virtual void settle(const ReportTo& to, const envelope::Fate& fate, base::Instant now) = 0;
     virtual FlowControl& flow() = 0;
 };
 

@@ -4,17 +4,42 @@
 
 namespace jetway::router {
 
+ClientSession session_of(const Connection& client) {
+    const ForwardingState& state = client.forwarding;
+    return {.session = client.session,
+            .owner = client.owner,
+            .number = client.client_number,
+            .received = state.envelopes_in,
+            .services = {state.detached.begin(), state.detached.end()},
+            .protected_callers = state.protected_callers.store(),
+            .has_called_protected = state.has_called_protected,
+            .earlier = state.flows.earlier};
+}
+
 void ClientSessions::restore(const std::vector<ClientSession>& sessions, base::Instant until) {
-    until_ = until;
     for (const ClientSession& session : sessions) {
-        by_number_.emplace(session.number, session);
+        by_number_.emplace(session.number, session).first->second.until = until;
     }
 }
 
-std::optional<ClientSession> ClientSessions::take(const Connection& client, base::Instant now) {
-    if (now >= until_) {
-        std::erase_if(by_number_, [](const auto& one) { return !one.second.has_jobs; });
+void ClientSessions::expire(base::Instant now) {
+    std::erase_if(by_number_, [now](const auto& one) {
+        return now >= one.second.until && !one.second.has_jobs;
+    });
+}
+
+bool ClientSessions::keep(const Connection& client, base::Instant now) {
+    constexpr std::size_t sessions_max = 4'096;
+    expire(now);
+    if (by_number_.size() >= sessions_max) {
+        return false;
     }
+    (by_number_[client.client_number] = session_of(client)).until = now + lifetime;
+    return true;
+}
+
+std::optional<ClientSession> ClientSessions::take(const Connection& client, base::Instant now) {
+    expire(now);
     const auto found = std::ranges::find_if(by_number_, [&](const auto& one) {
         return one.second.session == client.session && one.second.owner == client.owner;
     });
@@ -27,7 +52,7 @@ std::optional<ClientSession> ClientSessions::take(const Connection& client, base
 std::vector<ClientSession> ClientSessions::take_all(base::Instant now) {
     std::vector<ClientSession> sessions;
     for (auto& [number, session] : std::exchange(by_number_, {})) {
-        if (now < until_ || session.has_jobs) {
+        if (now < session.until || session.has_jobs) {
             sessions.push_back(std::move(session));
         }
     }

@@ -1,5 +1,5 @@
-// ClientSessions: the clients of the router before this one that have not connected again yet
-// (docs/protocol.md, "Client sessions"). Nobody else gets their addresses.
+// ClientSessions: the clients that may still connect again, after a restart of the router or a break of
+// their connection (docs/protocol.md, "Client sessions"). Nobody else gets their addresses.
 #pragma once
 
 #include <map>
@@ -20,8 +20,13 @@ struct ClientSession {
     std::vector<std::string> services{};  // all that it may owe answers for
     ProtectedCallers::Names protected_callers{};
     bool has_called_protected = false;
-    bool has_jobs = false;  // of a pool: the session then outlasts `lifetime`
+    bool has_jobs = false;      // of a pool: the session then outlasts `lifetime`
+    std::uint64_t earlier = 0;  // envelopes of the connections before the last one
+    base::Instant until{};      // when it expires
 };
+
+// All but `attached` and `has_jobs`. `services` lacks those that are attached.
+ClientSession session_of(const Connection& client);
 
 class ClientSessions {
 public:
@@ -29,6 +34,8 @@ public:
     static constexpr base::Duration lifetime = std::chrono::seconds(30);
 
     void restore(const std::vector<ClientSession>& sessions, base::Instant until);
+    // Returns false if there is no room.
+    bool keep(const Connection& client, base::Instant now);
     // Returns the session that this client continues, if there is one.
     std::optional<ClientSession> take(const Connection& client, base::Instant now);
     std::vector<ClientSession> take_all(base::Instant now);
@@ -36,8 +43,9 @@ public:
     std::uint64_t free_number(TerminalId terminal, const ConnectionTable& connections) const;
 
 private:
+    void expire(base::Instant now);
+
     std::map<std::uint64_t, ClientSession> by_number_;
-    base::Instant until_{};
 };
 
 }  // namespace jetway::router

@@ -17,6 +17,7 @@
 #include "gossip/routes.h"
 #include "router/connections/arrival.h"
 #include "router/connections/client_backlog.h"
+#include "router/connections/client_flows.h"
 #include "router/connections/client_work.h"
 #include "router/connections/link_kind.h"
 #include "router/connections/open_requests.h"
@@ -62,6 +63,7 @@ struct ForwardingState {
     OpenRequests open_requests;
     ClientWork work;
     ClientBacklog backlog;
+    ClientFlows flows;
     std::uint64_t missed_events = 0;  // copies that it lost because it was stalled: see FlowControl
     // Services that it has detached. It may still owe answers in their names.
     std::deque<std::string> detached;

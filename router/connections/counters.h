@@ -64,6 +64,9 @@ struct Counters {
     std::uint64_t dropped_own =
         0;  // the part that were answers and one-way envelopes of programs here
     std::uint64_t discarded = 0;    // by programs, after they were delivered; also their answers
+    std::uint64_t resent = 0;       // the part of `returned` that flows have repeated after a loss
+    std::uint64_t released = 0;     // the part that flows have given back, for another instance
+    std::uint64_t failed = 0;       // messages from here whose flow has reported an error
     std::uint64_t by_router = 0;    // the part of `delivered` that was for this router
     std::uint64_t by_loopback = 0;  // the part of `delivered` that was for `echo`
 

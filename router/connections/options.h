@@ -48,6 +48,7 @@ struct Options {
     // Where the numbers of connections begin. It differs with every start, so that a late answer to
     // a client of the router before doesn't reach another program.
     std::uint16_t numbering = 0;
+    std::uint64_t flow_secret = 0;  // random, so that nobody can guess the id of a flow
     std::uint8_t hop_limit = 32;    // for frames whose sender gave none
     std::size_t errors = 10'000;    // limits.errors: error envelopes per second and terminal
     std::size_t terminals = 4'096;  // limits.terminals: open connections
@@ -74,6 +75,8 @@ struct Options {
     services::Check check;
     // How long a request without an answer counts as in flight.
     base::Duration request_timeout = std::chrono::seconds(30);
+    base::Duration wait{};  // for the services whose policy has none
+    std::string issuer{};   // its `wait` applies if this machine has none
     terminal::Options terminal;
     streams::Options streams{};
     tracing::Options tracing{};

@@ -26,7 +26,8 @@ void add_link(Rows& links, const RouterState& router, const Neighbour& neighbour
     const Traffic::Link* counts = router.traffic.find_link(neighbour.machine);
     links.add("machineId", neighbour.machine, "terminal", neighbour.name, "session",
               session_text(session.id()), "sent", neighbour.forwarded, "acknowledged",
-              neighbour.acknowledged_envelopes(), "received", neighbour.envelopes_in, "queuedBytes",
+              neighbour.acknowledged_envelopes(), "takenBack", neighbour.taken_back, "received",
+              neighbour.envelopes_in, "queuedBytes",
               (carrier != nullptr ? carrier->terminal.output().size() : 0) +
                   neighbour.fair_queue.unsent_bytes(),
               "streams",

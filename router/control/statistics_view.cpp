@@ -334,6 +334,16 @@ Json requests_json(const RequestQueue& queue) {
             {"microseconds", base::to_microseconds(counters.time)}};
 }
 
+// The messages that programs of this machine have sent.
+Json messages_json(const Forwarder& forwarder) {
+    const Delivery& delivery = forwarder.delivery();
+    return {{"unsettled", delivery.outflows().unsettled() + delivery.lanes().waiting()},
+            {"keptBytes", delivery.outflows().bytes() + delivery.lanes().bytes()},
+            {"resent", forwarder.counters().resent},
+            {"released", forwarder.counters().released},
+            {"failed", forwarder.counters().failed}};
+}
+
 Json holds_json(const Forwarder& forwarder) {
     const FlowControl& holds = forwarder.flow();
     return {{"destinations", holds.held().size()},
@@ -536,6 +546,7 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
     answer["topics"] = topic_totals_json(router);
     answer["missedEvents"] = router.forwarder.counters().missed_events;
     answer["discarded"] = router.forwarder.counters().discarded;
+    answer["messages"] = messages_json(router.forwarder);
     const tracing::SpanQueue::Counters& spans = router.calls.tracer().queue().counters();
     answer["spans"] = {{"exported", spans.exported},
                        {"dropped", {{"queue", spans.overflowed}, {"collector", spans.failed}}}};

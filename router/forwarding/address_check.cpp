@@ -1,6 +1,7 @@
 #include "router/forwarding/address_check.h"
 
 #include "envelope/address.h"
+#include "envelope/flow.h"
 
 namespace jetway::router {
 
@@ -43,6 +44,9 @@ std::optional<AddressCheck::Wrong> AddressCheck::check_source(Connection& from, 
     const std::string_view source = transit.view.source;
     if (source.empty()) {
         return add_key(transit, with_source_, from.source_entry);
+    }
+    if (envelope::has_flow_tag(transit.body)) {
+        return Wrong{Refusal::bad_envelope, "only routers may write the tag of a flow"};
     }
     if (source == from.forwarding.own_source) {
         return std::nullopt;

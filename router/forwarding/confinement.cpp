@@ -192,8 +192,8 @@ bool Confinement::allows_notice(const std::string& member, const envelope::Limit
     const envelope::ErrorFields error = envelope::read_error(notice.error);
     using enum envelope::notice::Subject;
     const envelope::notice::Subject subject = envelope::notice::subject_of(error.code);
-    if (subject == job_notes) {
-        return true;  // each note needs the id of a job
+    if (subject == job_notes || subject == flow) {
+        return true;  // each needs the id of a job or of a flow
     }
     const std::string_view pool =
         std::string_view(error.destination).substr(0, error.destination.find_first_of("@#"));

@@ -44,8 +44,41 @@ void Discards::report(envelope::Discard discard, const Connection* client, base:
         const bool is_protected =
             options_.access.protects(discard.service) ||
             (client != nullptr && client->forwarding.protected_callers.contains(discard.source));
-        unsent_.push_back({std::move(discard), is_protected});
+        envelope::ErrorFields error{discard.code, discard.message, options_.machine,
+                                    lost_destination(discard)};
+        unsent_.push_back({std::move(discard), is_protected, std::move(error)});
         send_at_ = std::max(send_at_, now);
+    }
+}
+
+void Discards::notify(std::string_view source, std::string_view destination,
+                      const envelope::ErrorFields& error, base::Instant now) {
+    Errors next{.discard = {}, .error = error};
+    next.discard.source = source;
+    next.error.destination = destination;
+    if (error.code ==
+        refusal_code(Refusal::forbidden)) {  // libraries take it for that of an ATTACH
+        next.error.code = refusal_code(Refusal::link_lost);
+    }
+    if (!unsent_.empty() && unsent_.back().discard.source == source &&
+        unsent_.back().error == next.error &&
+        unsent_.back().discard.count < errors_of_discard_max) {
+        ++unsent_.back().discard.count;
+    } else if (unsent_.size() < unsent_discards_max && options_.errors > 0) {
+        unsent_.push_back(std::move(next));
+        send_at_ = std::max(send_at_, now);
+    } else {
+        ++counters_.errors_suppressed;
+    }
+}
+
+void Discards::count_ended(const std::string& service, std::uint64_t failed, std::uint64_t released,
+                           base::Instant now) {
+    backlogs_.results_of(service).discarded += failed + released;
+    counters_.discarded += failed;
+    if (failed > 0) {
+        log_.note(Refusal::link_lost, service, {}, {},
+                  "the program has ended, and may have begun them", now, failed);
     }
 }
 
@@ -57,17 +90,25 @@ void Discards::on_deadline(base::Instant now) {
     const std::size_t batch = std::max<std::size_t>(1, rate / error_batches_per_second);
     send_at_ = now + std::chrono::microseconds(1'000'000 * batch / rate);
     for (std::size_t sent = 0; sent < batch && !unsent_.empty(); ++sent) {
-        Errors next = std::move(unsent_.front());
-        unsent_.pop_front();
-        const envelope::ErrorFields error{next.discard.code, next.discard.message, options_.machine,
-                                          lost_destination(next.discard)};
-        envelope::EnvelopeFields fields;
-        fields.destination = next.discard.source;
-        fields.error = &error;
-        outlet_.originate(fields, 0, now, next.is_protected);
-        if (--next.discard.count > 0) {
-            unsent_.push_back(std::move(next));
-        }
+        send_next(now);
+    }
+}
+
+void Discards::flush(base::Instant now) {
+    for (std::size_t sent = 0; sent < options_.errors && !unsent_.empty(); ++sent) {
+        send_next(now);
+    }
+}
+
+void Discards::send_next(base::Instant now) {
+    Errors next = std::move(unsent_.front());
+    unsent_.pop_front();
+    envelope::EnvelopeFields fields;
+    fields.destination = next.discard.source;
+    fields.error = &next.error;
+    outlet_.originate(fields, 0, now, next.is_protected);
+    if (--next.discard.count > 0) {
+        unsent_.push_back(std::move(next));
     }
 }
 

@@ -26,6 +26,15 @@ public:
     // `client` is null if this router has discarded them.
     void report(envelope::Discard discard, const Connection* client, base::Instant now);
 
+    // Sends the error for a message of this machine that has failed in its flow.
+    void notify(std::string_view source, std::string_view destination,
+                const envelope::ErrorFields& error, base::Instant now);
+    // Counts the messages that a program has taken with it. Their flows tell the senders.
+    void count_ended(const std::string& service, std::uint64_t failed, std::uint64_t released,
+                     base::Instant now);
+    // For a router that stops: sends as many errors as limits.errors allows in a second.
+    void flush(base::Instant now);
+
     void on_deadline(base::Instant now);
     base::Instant next_deadline() const { return unsent_.empty() ? base::never : send_at_; }
 
@@ -33,7 +42,10 @@ private:
     struct Errors {
         envelope::Discard discard;
         bool is_protected = false;
+        envelope::ErrorFields error{};
     };
+
+    void send_next(base::Instant now);
 
     const Options& options_;
     Counters& counters_;

@@ -33,7 +33,8 @@ Forwarder::Forwarder(const Options& options, ConnectionTable& connections,
       calls_(calls),
       availability_(availability),
       attachments_(attachments),
-      own_services_(options, connections, paths, copies_, calls, *this, std::move(on_request)),
+      own_services_(options, connections, paths, copies_, calls, delivery_, *this,
+                    std::move(on_request)),
       destinations_(table),
       transmitter_(options.terminal, connections),
       flow_(options.terminal, connections, neighbours, paths, transmitter_, destinations_,
@@ -43,7 +44,7 @@ Forwarder::Forwarder(const Options& options, ConnectionTable& connections,
       addresses_(options, table),
       access_(options, connections),
       refuser_(options, connections, access_, calls, availability.machines(), duplicates_, copies_,
-               counters_, *this, [this](std::string_view address, base::Instant now) {
+               counters_, delivery_, *this, [this](std::string_view address, base::Instant now) {
                    const Decision::Outcome outcome = decide(address, now).outcome;
                    return outcome != Decision::Outcome::refused &&
                           outcome != Decision::Outcome::waits;
@@ -87,6 +88,8 @@ void Forwarder::on_envelope(Connection& from, const envelope::Frame& frame, base
         from.forwarding.last_envelope = now;
         transit.flags &= flag::trace;  // only routers may set the other flags
         transit.hops = frame.hops == 0 ? options_.hop_limit : frame.hops;
+        transit.delivery.report_to =
+            Delivery::sender_of(from, frame.flags, from.forwarding.envelopes_in);
         from_service(from, transit, now);
     }
 }
@@ -149,7 +152,14 @@ bool Forwarder::parse(Transit& transit, base::Instant now) {
 
 [[gnu::always_inline]] inline void Forwarder::from_service(Connection& from, Transit& transit,
                                                            base::Instant now) {
-    if (!parse(transit, now) || !pass(transit, addresses_.check_source(from, transit), now) ||
+    if (!parse(transit, now)) {
+        return;
+    }
+    std::shared_ptr<base::Bytes> unlinked;
+    if (from.forwarding.flows.is_on && !transit.view.in_reply_to.empty()) {
+        take_answer_link(from, transit, unlinked);
+    }
+    if (!pass(transit, addresses_.check_source(from, transit), now) ||
         (from.rules != nullptr &&
          !pass(transit, addresses_.check_destination(from, transit), now)) ||
         (transit.view.destination.starts_with("router@") &&
@@ -176,6 +186,14 @@ bool Forwarder::parse(Transit& transit, base::Instant now) {
         begin_span(calls_.tracer(), transit, &from.forwarding, options_.terminal.max_frame, sampled,
                    now);
     }
+    ReportTo& report_to = transit.delivery.report_to;
+    if (transit.job.role == JobRole::none && !transit.traced() &&
+        Delivery::is_message(transit.view, report_to.is_set())) {
+        transit.delivery.order = delivery_.next_order();
+    } else if (report_to.is_set() &&
+               (transit.job.role != JobRole::none || transit.view.destination.ends_with('*'))) {
+        delivery_.settle(std::exchange(report_to, {}), {}, now);
+    }
     if (transit.job.role == JobRole::none || !calls_.farm().take_answer(transit, now)) {
         bind(transit, now);
     }
@@ -183,7 +201,14 @@ bool Forwarder::parse(Transit& transit, base::Instant now) {
 
 void Forwarder::from_router(Transit& transit, base::Instant now) {
     if (transit.pin == options_.machine) {
-        if (parse(transit, now) && pass(transit, addresses_.check_answer_address(transit), now)) {
+        if (!parse(transit, now)) {
+            return;
+        }
+        if (const auto tagged = envelope::may_have_flow_tag(transit.body)
+                                    ? envelope::read_flow_tag(transit.body)
+                                    : std::nullopt) {
+            from_flow(transit, *tagged, now);
+        } else if (pass(transit, addresses_.check_answer_address(transit), now)) {
             has_job_tag(transit.body, transit.view) ? deliver_tagged(transit, now)
                                                     : deliver_here(transit, now);
         }
@@ -257,6 +282,10 @@ void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, b
 
 // Binds an envelope at its first router.
 void Forwarder::bind(Transit& transit, base::Instant now) {
+    if (transit.delivery.order != 0 && !delivery_.lanes().is_clear() &&
+        delivery_.lanes().park_behind(transit, now)) {
+        return;
+    }
     const Destination to = find(transit);
     const Decision decision = decide_at_first(to, transit.view.destination, &transit.view, now);
     if (!to.address.machine.empty()) {
@@ -272,7 +301,7 @@ void Forwarder::bind(Transit& transit, base::Instant now) {
         Decision by_http;
         by_http.outcome = Decision::Outcome::asked;
         carry_out(transit, to, by_http, now);
-    } else if (!calls_.farm().take_request(transit, to, decision, now)) {
+    } else if (transit.view.id.empty() || !offer_to_farm(transit, to, decision, now)) {
         carry_out(transit, to, decision, now);
     }
 }
@@ -353,7 +382,7 @@ void Forwarder::deliver_here(Transit& transit, base::Instant now) {
     }
     if (to.address.every_instance()) {
         copy_to_instances(transit, to, decision, now);
-    } else if (!calls_.farm().take_request(transit, to, decision, now)) {
+    } else if (transit.view.id.empty() || !offer_to_farm(transit, to, decision, now)) {
         carry_out(transit, to, decision, now);
     }
 }
@@ -405,7 +434,8 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
                 deliver_to_handler(transit, *connections_.find(decision.terminal), *to.service,
                                    now);
             } else {
-                deliver(transit, *connections_.find(decision.terminal), to.service, now);
+                deliver(transit, *connections_.find(decision.terminal), to.service, transit.body,
+                        now);
             }
             break;
         case Decision::Outcome::forwarded:
@@ -430,10 +460,10 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
             wait_for_route(transit, now);
             break;
         case Decision::Outcome::refused:
-            transit.lack = decision.refusal == Refusal::no_instance && to.service != nullptr &&
-                                   to.service->policy->breaker.on()
-                               ? Lack::instance
-                               : Lack::route;
+            transit.lack = decision.refusal != Refusal::no_instance || to.service == nullptr
+                               ? Lack::route
+                           : to.service->policy->breaker.on() ? Lack::instance
+                                                              : Lack::listed_instance;
             if (!wait_for_return(transit, decision.refusal, now)) {
                 refuser_.refuse(transit, decision.refusal, decision.message, now);
             }
@@ -542,17 +572,30 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
                                   .flags = static_cast<std::uint8_t>(transit.flags | protection),
                                   .hops = static_cast<std::uint8_t>(transit.hops - 1),
                                   .pin = transit.pin};
-    if (next == nullptr || !transmitter_.send(*next, header, transit, table(), now)) {
+    const bool is_in_flow =
+        transit.delivery.order != 0 && next != nullptr && enters_flow(transit, *next);
+    const Sending sending =
+        is_in_flow ? send_in_flow(transit, *next, header, now)
+        : next != nullptr && transmitter_.send(*next, header, transit, table(), now)
+            ? Sending::sent
+            : Sending::no_room;
+    if (sending == Sending::refused) {
+        return;
+    }
+    if (sending == Sending::no_room) {
         if (next == nullptr || !flow_.held().keep_for_link(transit, *next, now)) {
             refuser_.refuse(transit, Refusal::overloaded, "the queue to the next router is full",
                             now);
         }
         return;
     }
-    if (is_to_confined && transit.trust == Trust::local) {
+    if (transit.delivery.report_to.is_set()) {
+        settle_passed(transit, now);
+    }
+    if (is_to_confined && transit.trust == Trust::local && !envelope::has_flow_tag(transit.body)) {
         confinement_.on_sent(transit);
     }
-    if ((protection & flag::returnable) != 0) {
+    if ((protection & flag::returnable) != 0 && !is_in_flow) {
         calls_.keep_copy(SentCopies::State::of(transit), transit.pin, {}, transit.body, now);
     }
     ++counters_.forwarded;
@@ -602,10 +645,10 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
     return true;
 }
 
-// Sends an envelope to a service or client of this machine.
+// Sends an envelope to a service or client of this machine, which gets `body`.
 [[gnu::always_inline]] inline void Forwarder::deliver(Transit& transit, Connection& to,
                                                       const ServiceEntry* service,
-                                                      base::Instant now) {
+                                                      base::ByteView body, base::Instant now) {
     if (!transit.dry()) {
         if (!flow_.empty() && service != nullptr && drop_for_stalled(transit, to, *service, now)) {
             return;
@@ -613,22 +656,36 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
         const bool has_backlog = service != nullptr && to.forwarding.backlog.is_reported &&
                                  !is_for_no_handler(transit.view);
         const bool is_limited = has_backlog && transit.job.role == JobRole::none;  // else by slots
-        duplicates_.check(transit, options_, now);
-        const envelope::Header header{
-            .kind = Kind::envelope,
-            .flags = static_cast<std::uint8_t>(transit.flags & ~flag::sampled),
-            .hops = transit.hops,
-            .pin = {}};
-        if ((is_limited && !backlogs_.has_room(to, service->name, transit.body.size())) ||
-            !transmitter_.send(to, header, transit, now)) {
+        const bool has_arrived_in_flow = transit.delivery.report_to.kind == ReportTo::Kind::flow;
+        if (!has_arrived_in_flow && transit.delivery.order == 0) {
+            duplicates_.check(transit, options_, now);
+        }
+        envelope::Header header{.kind = Kind::envelope,
+                                .flags = static_cast<std::uint8_t>(transit.flags & ~flag::sampled),
+                                .hops = transit.hops,
+                                .pin = {}};
+        if ((is_limited && !backlogs_.has_room(to, service->name, body.size())) ||
+            !to.terminal.admits(envelope::header_size + body.size())) {
             refuser_.refuse(transit, Refusal::overloaded, "the queue to the service is full", now);
             return;
         }
+        Outflow* local = nullptr;
+        if (has_backlog && transit.delivery.order != 0 && to.forwarding.flows.is_on &&
+            !open_local_flow(transit, local, now)) {
+            return;
+        }
+        if (local != nullptr ||
+            (has_arrived_in_flow && service != nullptr && !is_for_no_handler(transit.view))) {
+            header.flags |= note_in_flow(transit, local, to, *service, now);
+        }
+        to.terminal.send_in_order(
+            header, body, body.data() == transit.body.data() ? transit.owner : nullptr, now);
+        connections_.list_for_write(to);
         to.forwarding.last_envelope = now;
         to.forwarding.open_requests.on_delivered(transit.view);
         flow_.on_queued(to, transit, now);
         if (has_backlog) {
-            backlogs_.on_delivered(to, service->name, transit.body.size(), now);
+            backlogs_.on_delivered(to, service->name, body.size(), now);
         }
         if (is_limited) {
             flow_.on_backlog_grown(to, service->name, transit, now);
@@ -655,17 +712,9 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
 // Only the client gets the new body. Holds and errors go on naming what the sender wrote.
 void Forwarder::deliver_to_handler(Transit& transit, Connection& to, const ServiceEntry& service,
                                    base::Instant now) {
-    const base::ByteView body = transit.body;
-    const std::shared_ptr<base::Bytes>* owner = transit.owner;
     const std::optional<base::Bytes> addressed =
         addressed_to_handler(transit, attachments_, to.terminal.id(), service.name);
-    if (addressed) {
-        transit.body = *addressed;
-        transit.owner = nullptr;
-    }
-    deliver(transit, to, &service, now);
-    transit.body = body;
-    transit.owner = owner;
+    deliver(transit, to, &service, addressed ? base::ByteView(*addressed) : transit.body, now);
 }
 
 void Forwarder::conclude_own(Transit& transit, std::string_view taker,
@@ -680,6 +729,9 @@ void Forwarder::conclude_own(Transit& transit, std::string_view taker,
 [[gnu::always_inline]] inline void Forwarder::count_delivered(Transit& transit, std::string_view to,
                                                               base::Instant now) {
     ++counters_.delivered;
+    if (transit.delivery.report_to.is_set()) {
+        settle_passed(transit, now);
+    }
     const std::uint8_t limit = options_.hop_limit;
     passage_.count_hops(limit, transit.origin == Origin::router ? transit.hops : limit);
     if (!transit.span.empty()) {

@@ -11,7 +11,7 @@
 // refused envelope an error envelope goes back, unless limits.errors is reached.
 // Left to others: Decider chooses the machine, and Paths the connection. FlowControl decides who must
 // hold, Transmitter queues the frames, and Refuser sends the errors. AddressCheck checks addresses,
-// Calls matches answers with requests, and JobHooks leads to the pools.
+// Calls matches answers with requests, Delivery settles messages, and JobHooks leads to the pools.
 // The route table is only read here, and never changed.
 #pragma once
 
@@ -25,6 +25,7 @@
 #include "router/connections/connection.h"
 #include "router/connections/counters.h"
 #include "router/connections/options.h"
+#include "router/delivery/delivery.h"
 #include "router/forwarding/access_check.h"
 #include "router/forwarding/address_check.h"
 #include "router/forwarding/answer_watch.h"
@@ -35,6 +36,7 @@
 #include "router/forwarding/duplicate_watch.h"
 #include "router/forwarding/flow_control.h"
 #include "router/forwarding/job_outbox.h"
+#include "router/forwarding/message_run.h"
 #include "router/forwarding/own_services.h"
 #include "router/forwarding/paths.h"
 #include "router/forwarding/refuser.h"
@@ -46,7 +48,7 @@
 
 namespace jetway::router {
 
-class Forwarder final : public Calls::Outlet {
+class Forwarder final : public Calls::Outlet, private DeliveryOutlet {
 public:
     using NotTaken = OwnServices::NotTaken;
     using OnRequest = OwnServices::OnRequest;
@@ -62,11 +64,13 @@ public:
 
     // Does the same for the usual envelope, faster. Returns false if it has done nothing.
     bool take_shortcut(Connection& from, const envelope::Frame& frame, base::Instant now);
+    // Call it after each read, and for each frame that isn't an envelope.
+    void end_run() { run_.is_on = false; }
 
     // True if nothing waits here for the end of a turn.
     bool is_idle() const {
         return flow_.empty() && !flow_.has_pauses() && waiting_.size() == 0 &&
-               !transmitter_.has_backlog() && !answer_watch_.has_reports();
+               !transmitter_.has_backlog() && !answer_watch_.has_reports() && delivery_.is_idle();
     }
 
     // Sends an envelope that this router made. An empty `source` becomes `router@` this machine.
@@ -120,7 +124,8 @@ public:
     void on_deadline(base::Instant now);
     base::Instant next_deadline() const {
         return std::min({waiting_.next_deadline(), flow_.next_deadline(), report_carried_at_,
-                         backlogs_.next_deadline(), discards_.next_deadline()});
+                         backlogs_.next_deadline(), discards_.next_deadline(),
+                         delivery_.next_deadline()});
     }
 
     // Call it at the end of every turn. It sends the envelopes whose hold is over.
@@ -135,12 +140,14 @@ public:
 
     // Envelopes that wait for a route, a held destination or a worker.
     std::size_t waiting() const {
-        return waiting_.size() + flow_.held().waiting() + calls_.farm().waiting() + outbox_.size();
+        return waiting_.size() + flow_.held().waiting() + calls_.farm().waiting() + outbox_.size() +
+               delivery_.lanes().waiting();
     }
     // True if an envelope waits that a drain or a stop should see off.
     bool has_envelopes_under_way() const {
         return waiting_.size() + flow_.held().waiting() > 0 ||
-               discards_.next_deadline() != base::never || calls_.farm().has_answer_under_way();
+               discards_.next_deadline() != base::never || calls_.farm().has_answer_under_way() ||
+               delivery_.has_messages_under_way();
     }
     Counters& counters() { return counters_; }
     const Counters& counters() const { return counters_; }
@@ -150,7 +157,9 @@ public:
     Backlogs& backlogs() { return backlogs_; }
     const Backlogs& backlogs() const { return backlogs_; }
     Discards& discards() { return discards_; }
-    Refuser& refuser() { return refuser_; }
+    Delivery& delivery() { return delivery_; }
+    const Delivery& delivery() const { return delivery_; }
+    Refuser& refuser() override { return refuser_; }
     const std::map<std::string, Refusals, std::less<>>& refused_by_service() const {
         return refuser_.record().by_service();
     }
@@ -210,10 +219,35 @@ private:
     bool keep_if_held(Transit& transit, base::Instant now);
     void deliver_tagged(Transit& transit, base::Instant now);
     void deliver_here(Transit& transit, base::Instant now);
-    void deliver(Transit& transit, Connection& to, const ServiceEntry* service, base::Instant now);
+    void deliver(Transit& transit, Connection& to, const ServiceEntry* service, base::ByteView body,
+                 base::Instant now);
     void conclude_own(Transit& transit, std::string_view taker,
                       const std::optional<NotTaken>& refused, base::Instant now);
     void count_delivered(Transit& transit, std::string_view to, base::Instant now);
+
+    // forwarder_flows.cpp
+    enum class Sending : std::uint8_t { sent, no_room, refused };
+    void take_answer_link(const Connection& from, Transit& answer,
+                          std::shared_ptr<base::Bytes>& body);
+    bool offer_to_farm(Transit& transit, const Destination& to, const Decision& decision,
+                       base::Instant now);
+    void settle_passed(Transit& transit, base::Instant now);
+    bool enters_flow(const Transit& transit, const Neighbour& next) const;
+    Sending send_in_flow(Transit& transit, Neighbour& next, envelope::Header header,
+                         base::Instant now);
+    void from_flow(Transit& transit, const envelope::TaggedBody& tagged, base::Instant now);
+    bool open_local_flow(Transit& transit, Outflow*& flow, base::Instant now);
+    std::uint8_t note_in_flow(Transit& transit, Outflow* local, Connection& to,
+                              const ServiceEntry& service, base::Instant now);
+    Decision choose(Transit& message, const MachineEntry* avoided, base::Instant now) override;
+    void send_as(Transit& message, const Decision& decision, base::Instant now) override;
+    bool has_room(const Transit& message, const Decision& decision) const override;
+    void send_tagged(Transit& envelope, base::Instant now) override;
+    std::deque<WaitingQueue::Entry> take_queued(const WaitingQueue::Filter& is_wanted) override;
+    std::vector<envelope::FlowTag> take_unacknowledged() override;
+    void settle(const ReportTo& to, const envelope::Fate& fate, base::Instant now) override {
+        delivery_.settle(to, fate, now);
+    }
 
     // forwarder_shortcut.cpp
     struct Shortcut;
@@ -228,6 +262,9 @@ private:
     bool shortcut_to_here(const Connection& from, const envelope::Frame& frame,
                           const envelope::EnvelopeView& view, const Destinations::Slot& to,
                           base::Instant now);
+    bool shortcut_from_flow(Connection& from, const envelope::Frame& frame, base::Instant now);
+    bool continue_outflow(Connection& from, const envelope::Frame& frame, base::Instant now);
+    bool continue_inflow(const envelope::Frame& frame, base::Instant now);
     bool shortcut_onward(const envelope::Frame& frame, base::Instant now);
     bool shortcut_with_other_keys(Connection& from, const envelope::Frame& frame,
                                   base::Instant now);
@@ -244,7 +281,7 @@ private:
                          base::Instant now);
     Connection* taker_for(const Destinations::Slot& to, bool has_policy, std::uint32_t turns);
     template <bool HasExtras>
-    bool deliver_quickly(const Shortcut& frame, const envelope::EnvelopeView& view,
+    bool deliver_quickly(Shortcut frame, const envelope::EnvelopeView& view,
                          const Destinations::Slot& to, Connection& taker, base::Instant now);
 
     // forwarder_events.cpp
@@ -314,6 +351,12 @@ private:
     std::shared_ptr<base::Bytes> repaired_body_;  // of the last envelope that had nil keys
     Backlogs backlogs_{options_.terminal, connections_};
     Discards discards_{options_, counters_, refuser_.record().log(), backlogs_, *this};
+    Delivery delivery_{options_,  connections_, destinations_.table(), availability_, counters_,
+                       discards_, *this};
+    base::Bytes tagged_;                           // a small message with its tag, or its beginning
+    const envelope::FlowTag* arriving_ = nullptr;  // of the message that is on the shortcut
+    const envelope::Frame* arriving_frame_ = nullptr;  // the same, with that tag
+    MessageRun run_;
     base::Bytes source_head_;  // of the envelope that the shortcut adds a source to
     Decision by_policy_;       // for the envelope that is on the shortcut
 };

@@ -113,6 +113,7 @@ void Forwarder::refuse_unacknowledged(base::Instant now) {
                             "this router stopped before the next one had it (shutdown_grace)", now);
         }
     }
+    delivery_.write_reports(now);
 }
 
 // True if binding the envelope again would lead it around all suspect links.
@@ -137,7 +138,9 @@ bool Forwarder::has_sound_instance(Transit& transit, base::Instant now) {
 void Forwarder::send_again(const std::vector<OwnedEnvelope>& envelopes, const Neighbour& from,
                            base::Instant now) {
     for (const OwnedEnvelope& envelope : envelopes) {
-        copies_.on_taken_back(returned_transit(envelope.frame(), now), now);
+        if (!envelope::has_flow_tag(envelope.frame().body)) {  // a flow delivers no copy
+            copies_.on_taken_back(returned_transit(envelope.frame(), now), now);
+        }
     }
     copies_.send_notices(now);
     // A router that stops retracts its routes before its links end, so later envelopes may wait already.

@@ -12,6 +12,7 @@ namespace jetway::router {
 namespace {
 
 constexpr std::size_t shortcut_body_max = 4096;
+constexpr std::size_t flow_start_size_max = 64;
 constexpr std::uint8_t usual_flags =
     envelope::flag::reroutable | envelope::flag::is_protected | envelope::flag::returnable;
 static_assert(2 * shortcut_body_max <= FairQueue::large);
@@ -43,6 +44,10 @@ struct Forwarder::Shortcut {
     base::ByteView head;
     base::ByteView rest;
     std::string_view added_source{};  // is in `head`
+    // For a message to a program of this machine: one of these flows brings it.
+    Inflow* inflow = nullptr;
+    Outflow* outflow = nullptr;
+    ReportTo report_to{};
 
     std::size_t size() const {
         return envelope::header_size + header.pin.size() + head.size() + rest.size();
@@ -218,10 +223,11 @@ inline Connection* Forwarder::taker_for(const Destinations::Slot& to, bool has_p
 }
 
 template <bool HasExtras>
-inline bool Forwarder::deliver_quickly(const Shortcut& frame, const envelope::EnvelopeView& view,
+inline bool Forwarder::deliver_quickly(Shortcut frame, const envelope::EnvelopeView& view,
                                        const Destinations::Slot& to, Connection& taker,
                                        base::Instant now) {
-    if (!transmitter_.has_room(taker, frame.size())) {
+    const bool is_in_flow = frame.inflow != nullptr || frame.outflow != nullptr;
+    if (!transmitter_.has_room(taker, frame.size() + (is_in_flow ? flow_start_size_max : 0))) {
         return false;
     }
     const std::string_view source = view.source.empty() ? frame.added_source : view.source;
@@ -236,6 +242,17 @@ inline bool Forwarder::deliver_quickly(const Shortcut& frame, const envelope::En
         calls_.on_delivered(*to.service, view,
                             HasExtras && !view.reply_to.empty() ? view.reply_to : source,
                             frame.head.size() + frame.rest.size(), now);
+    }
+    if (frame.inflow != nullptr) {
+        delivery_.inflows().admit(*frame.inflow, *arriving_, now);
+        frame.header.flags |= delivery_.inflows().on_delivering(
+            *frame.inflow, taker, to.service->name, Delivery::wants_answer(view), now);
+    } else if (frame.outflow != nullptr) {
+        delivery_.outflows().keep(*frame.outflow,
+                                  {delivery_.next_order(), frame.report_to, 0, frame.header.hops},
+                                  frame.head, frame.rest, now);
+        frame.header.flags |= delivery_.on_delivering_here(*frame.outflow, taker, to.service->name,
+                                                           Delivery::wants_answer(view), now);
     }
     taker.terminal.send_small(frame.header, frame.head, frame.rest, now, nullptr);
     connections_.list_for_write(taker);
@@ -302,6 +319,22 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
         (HasExtras && !is_admitted(view, to, way))) {
         return false;
     }
+    out.report_to = Delivery::sender_of(from, frame.flags, state.envelopes_in + 1);
+    const bool is_message = Delivery::is_message(with_source(view, source), out.report_to.is_set());
+    if (is_message) {
+        const bool has_flow =
+            taker != nullptr ? taker->forwarding.flows.is_on : machine->takes_flows();
+        Lanes& lanes = delivery_.lanes();
+        const Lane* lane = lanes.is_clear() ? nullptr : lanes.find(source, view.destination);
+        if (has_flow) {
+            out.outflow =
+                delivery_.outflows().current(source, view.destination, *machine, way.is_protected);
+        }
+        if ((lane != nullptr && lanes.is_stopped(*lane)) || to.service == nullptr ||
+            (has_flow && out.outflow == nullptr)) {
+            return false;
+        }
+    }
     if (taker != nullptr) {
         if (!deliver_quickly<HasExtras>(out, view, to, *taker, now)) {
             return false;
@@ -314,13 +347,38 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
 #else
         Neighbour* next = paths_.for_shortcut(*machine, way.is_protected);
 #endif
-        const bool is_returnable =
-            way.is_protected && is_bound && to.service->is_on_several_machines();
+        const bool is_returnable = way.is_protected && is_bound && out.outflow == nullptr &&
+                                   to.service->is_on_several_machines();
         if (way.is_protected && next != nullptr) {
             out.header.flags |= next->protection(is_returnable);
         }
-        if (!forward_quickly(out, *machine, next, now)) {
+        Shortcut sent = out;
+        if (out.outflow != nullptr) {
+            const envelope::FlowPrefix prefix(Outflows::next_tag(*out.outflow, 0),
+                                              out.head.empty() ? out.rest : out.head);
+            tagged_.assign(prefix.bytes().begin(), prefix.bytes().end());
+            base::append(tagged_, out.head);
+            sent.head = tagged_;
+            sent.header.flags &= static_cast<std::uint8_t>(~envelope::flag::reroutable);
+        }
+        if (!forward_quickly(sent, *machine, next, now)) {
             return false;
+        }
+        if (out.outflow != nullptr) {
+            delivery_.outflows().keep(*out.outflow,
+                                      {delivery_.next_order(), out.report_to, 0, out.header.hops},
+                                      out.head, out.rest, now);
+            if (!has_policy && !out.head.empty() &&
+                (!is_bound || to.service->nearest.size() == 1) &&
+                MessageRun::can_begin(frame, view)) {
+                run_.begin(frame, frame.body.size() - view.data.size());
+                run_.header = sent.header;
+                run_.service = to.service;
+                run_.outflow = out.outflow;
+                run_.machine = machine;
+                run_.next = next;
+                run_.is_bound = is_bound;
+            }
         }
         if (is_returnable) {
             calls_.keep_copy(
@@ -333,6 +391,12 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
     }
     if (has_policy || (HasExtras && !view.in_reply_to.empty() && !calls_.in_flight().empty())) {
         note_passed(from, with_source(view, source), to, now);
+    }
+    if (out.outflow == nullptr && is_message) {
+        delivery_.next_order();
+    }
+    if (out.outflow == nullptr && out.report_to.is_set()) {
+        delivery_.settle(out.report_to, {}, now);
     }
     state.last_envelope = now;
     state.open_requests.on_sent(view, now);
@@ -356,7 +420,14 @@ inline bool Forwarder::shortcut_to_here(const Connection& from, const envelope::
     Connection* taker = taker_for(to, has_policy, 0);
     Way way{from, view.source, nullptr, taker, HasExtras && from.has_protected(frame)};
     const std::uint8_t flags = way.is_protected ? 0 : frame.flags & envelope::flag::reroutable;
-    const Shortcut out{{.flags = flags, .hops = frame.hops, .pin = {}}, {}, frame.body};
+    Shortcut out{{.flags = flags, .hops = frame.hops, .pin = {}}, {}, frame.body};
+    if (arriving_ != nullptr) {
+        out.inflow = delivery_.inflows().expecting(*arriving_, view.source, way.is_protected);
+        if (out.inflow == nullptr || flags != 0 || to.service == nullptr ||
+            to.service->here.empty() || !view.error.empty()) {
+            return false;
+        }
+    }
     if (taker == nullptr || (HasExtras && !is_admitted(view, to, way)) ||
         !deliver_quickly<HasExtras>(out, view, to, *taker, now)) {
         return false;
@@ -364,6 +435,65 @@ inline bool Forwarder::shortcut_to_here(const Connection& from, const envelope::
     if (has_policy || (HasExtras && !view.in_reply_to.empty() && !calls_.in_flight().empty())) {
         note_passed(from, with_source(view, view.source), to, now);
     }
+    passage_.count_hops(options_.hop_limit, frame.hops);
+    if (out.inflow != nullptr && !has_policy && to.service->here.size() == 1 &&
+        taker->forwarding.flows.is_on && taker->forwarding.backlog.is_reported &&
+        out.inflow->services.size() == 1 && !taker->forwarding.has_called_protected &&
+        !answer_watch_.watches(taker->terminal.id()) && MessageRun::can_begin(frame, view)) {
+        run_.begin(*arriving_frame_, arriving_frame_->body.size() - view.data.size());
+        envelope::set_flow_number(run_.head.data(), out.inflow->next);
+        run_.header = out.header;
+        run_.header.flags |= envelope::flag::settles;
+        run_.service = to.service;
+        run_.outflow = nullptr;
+        run_.inflow = out.inflow;
+        run_.taker = taker;
+        run_.tag_size = arriving_frame_->body.size() - frame.body.size();
+    }
+    return true;
+}
+
+// `tagged_` and `source_head_` are still those of the run's first message.
+inline bool Forwarder::continue_outflow(Connection& from, const envelope::Frame& frame,
+                                        base::Instant now) {
+    const std::uint64_t count = from.forwarding.envelopes_in + 1;
+    Outflow& flow = *run_.outflow;
+    if (count % AnswerWatch::every == 0 || count >= from.forwarding.next_sampled ||
+        !delivery_.outflows().takes_more(flow)) {
+        return false;
+    }
+    Neighbour* next = paths_.for_shortcut(*run_.machine, flow.is_protected);
+    const base::ByteView rest = frame.body.subspan(1);
+    envelope::set_flow_number(tagged_.data(), flow.sent.next());
+    if (next != run_.next ||
+        !forward_quickly({run_.header, tagged_, rest}, *run_.machine, next, now)) {
+        return false;
+    }
+    delivery_.outflows().keep(flow,
+                              {delivery_.next_order(),
+                               Delivery::sender_of(from, frame.flags, count), 0, run_.header.hops},
+                              source_head_, rest, now);
+    run_.service->turn += run_.is_bound ? 1 : 0;
+    return true;
+}
+
+inline bool Forwarder::continue_inflow(const envelope::Frame& frame, base::Instant now) {
+    Connection& taker = *run_.taker;
+    const base::ByteView body = frame.body.subspan(run_.tag_size);
+    const envelope::EnvelopeView plain;
+    if (!base::is_same_text(frame.pin, options_.machine) || run_.inflow->next >= UINT32_MAX - 1 ||
+        !transmitter_.has_room(taker, envelope::header_size + body.size() + flow_start_size_max) ||
+        !backlogs_.count_quickly(taker.forwarding.backlog, run_.service->name, body.size())) {
+        return false;
+    }
+    ++run_.service->turn;
+    taker.forwarding.work.on_delivered(plain, now);
+    calls_.on_delivered(*run_.service, plain, {}, body.size(), now);
+    delivery_.inflows().on_delivering_next(*run_.inflow, taker);
+    envelope::set_flow_number(run_.head.data(), run_.inflow->next);
+    taker.terminal.send_small(run_.header, {}, body, now, nullptr);
+    ++taker.forwarding.envelopes_out;
+    ++counters_.delivered;
     passage_.count_hops(options_.hop_limit, frame.hops);
     return true;
 }
@@ -405,7 +535,9 @@ inline bool Forwarder::shortcut_onward(const envelope::Frame& frame, base::Insta
     Connection& from, const envelope::Frame& frame, base::Instant now) {
     envelope::EnvelopeView view;
     if (envelope::read_envelope(frame.body, view) != nullptr || !view.stream.empty() ||
-        has_job_tag(frame.body, view) ||
+        has_job_tag(frame.body, view) || envelope::has_flow_tag(frame.body) ||
+        (from.forwarding.flows.is_on && !view.in_reply_to.empty() &&
+         envelope::find_answer_link(frame.body)) ||
         (calls_.tracer().is_on() &&
          tracing::read_sampled(envelope::find_header(view.headers, tracing::header_name)))) {
         return false;
@@ -413,10 +545,36 @@ inline bool Forwarder::shortcut_onward(const envelope::Frame& frame, base::Insta
     return shortcut_from_view(from, frame, view, now);
 }
 
+// The message takes the shortcut without its tag.
+[[gnu::noinline]] bool Forwarder::shortcut_from_flow(Connection& from, const envelope::Frame& frame,
+                                                     base::Instant now) {
+    const std::optional<envelope::TaggedBody> tagged = envelope::read_flow_tag(frame.body);
+    if (!tagged || tagged->tag.is_duplicate || arriving_ != nullptr) {
+        return false;
+    }
+    envelope::Frame untagged = frame;
+    untagged.body = tagged->body;
+    arriving_ = &tagged->tag;
+    arriving_frame_ = &frame;
+    const bool is_done = take_shortcut(from, untagged, now);
+    arriving_ = nullptr;
+    return is_done;
+}
+
 // `flatten`, because the compiler takes code behind so many conditions for rare.
 [[gnu::flatten, gnu::hot]] bool Forwarder::take_shortcut(Connection& from,
                                                          const envelope::Frame& frame,
                                                          base::Instant now) {
+    if (run_.is_on) {
+        if (frame.body.size() <= shortcut_body_max && run_.has(frame) &&
+            (run_.outflow != nullptr ? continue_outflow(from, frame, now)
+                                     : continue_inflow(frame, now))) {
+            ++counters_.received;
+            ++from.forwarding.envelopes_in;
+            return true;
+        }
+        end_run();
+    }
     const bool is_from_router = from.terminal.is_router();
     if (frame.body.size() > shortcut_body_max || !options_.takes_shortcuts || !flow_.empty() ||
         (is_from_router && (frame.flags & ~usual_flags) != 0)) {
@@ -426,6 +584,8 @@ inline bool Forwarder::shortcut_onward(const envelope::Frame& frame, base::Insta
     if (is_from_router && !base::is_same_text(frame.pin, options_.machine)) {
         is_done = from.kind == LinkKind::ordinary && frame.flags <= envelope::flag::reroutable &&
                   shortcut_onward(frame, now);
+    } else if (is_from_router && envelope::may_have_flow_tag(frame.body)) {
+        return shortcut_from_flow(from, frame, now);
     } else if (envelope::EnvelopeView view = envelope::empty_view(frame.body);
                !envelope::UsualEnvelopeReader::read(frame.body, view)) {
         is_done = shortcut_with_other_keys(from, frame, now);

@@ -12,6 +12,9 @@ void Forwarder::wait_for_route(Transit& transit, base::Instant now) {
     if (transit.origin != Origin::router && has_job_tag(transit.body, transit.view)) {
         return refuser_.refuse(transit, Refusal::no_route, "JobKeeper sends it again", now);
     }
+    if (transit.delivery.order != 0 && delivery_.lanes().park_for_successor(transit, now)) {
+        return;
+    }
     const RouteWait::Added added = waiting_.add(transit, now);
     if (added == RouteWait::Added::waits && transit.arrived == now) {
         flow_.on_route_wait(transit, waiting_.bytes(), now);
@@ -24,6 +27,14 @@ void Forwarder::wait_for_route(Transit& transit, base::Instant now) {
 
 // If the destination will probably be back soon, keeps the envelope, and returns true.
 bool Forwarder::wait_for_return(Transit& transit, Refusal refusal, base::Instant now) {
+    if (transit.delivery.report_to.kind == ReportTo::Kind::flow) {
+        return false;  // its first router lets it wait
+    }
+    if (transit.delivery.order != 0 &&
+        (refusal == Refusal::no_instance || refusal == Refusal::no_route) &&
+        delivery_.lanes().park_for_successor(transit, now)) {
+        return true;
+    }
     // The outcome of a job waits here only for its own caller. A service may have other instances.
     const bool is_outcome = transit.job.role == JobRole::outcome;
     const bool is_expected =
@@ -64,9 +75,11 @@ bool Forwarder::somebody_waits(const Transit& transit, base::Instant now) {
 }
 
 void Forwarder::on_table_changed(base::Instant now) {
+    end_run();
     destinations_.forget();
     flow_.on_table_changed(now);
     calls_.farm().on_table_changed();
+    delivery_.on_table_changed(now);
     std::deque<WaitingQueue::Entry> without_route = waiting_.take_all();
     // Held envelopes are older than those, and their wait for a route begins only now.
     for (WaitingQueue::Entry& entry : flow_.held().take_unreachable()) {
@@ -103,10 +116,23 @@ void Forwarder::on_deadline(base::Instant now) {
     for (WaitingQueue::Entry& entry : waiting_.take_expired(now)) {
         Transit& transit = entry.ready(now);
         end_wait(transit.arrived, now, [&] {
-            if (transit.lack == Lack::instance) {
+            if (!parse(transit, now)) {
+                return;
+            }
+            const std::string_view name = envelope::split_address(transit.view.destination).service;
+            if (availability_.wait_of(name) > base::Duration{} &&
+                availability_.has_departed(name) && !transit.is_copy_for_one_machine()) {
+                refuser_.refuse(
+                    transit,
+                    transit.lack == Lack::route && !transit.delivery.was_released
+                        ? Refusal::no_route
+                        : Refusal::no_instance,
+                    "the service has no instance, and none has come while the call could `wait`",
+                    now);
+            } else if (transit.lack == Lack::instance) {
                 refuser_.refuse(transit, Refusal::no_instance, "no instance could take it in time",
                                 now);
-            } else if (parse(transit, now)) {
+            } else {
                 refuser_.refuse(
                     transit, Refusal::no_route,
                     transit.is_copy_for_one_machine()
@@ -150,6 +176,7 @@ void Forwarder::report_carried(base::Instant now) {
 }
 
 void Forwarder::flow_turn(base::Instant now) {
+    delivery_.turn(now);
     if (now >= report_carried_at_) {
         report_carried(now);
     }
@@ -203,6 +230,16 @@ void Forwarder::refuse_job(Transit& job, Refusal refusal, std::string_view why, 
 
 void Forwarder::drop_job(const Transit& job, Refusal refusal, base::Instant now) {
     end_wait(job.arrived, now, [&] { refuser_.drop(refusal); });
+    if (job.delivery.report_to.is_set() && !calls_.farm().owns(job.job)) {
+        delivery_.settle(job.delivery.report_to,
+                         {.kind = envelope::Fate::Kind::raised,
+                          .error = std::make_shared<const envelope::ErrorFields>(
+                              envelope::ErrorFields{std::string(refusal_code(refusal)),
+                                                    "the job was withdrawn",
+                                                    options_.machine,
+                                                    {}})},
+                         now);
+    }
 }
 
 JobOutlet::Receiver Forwarder::choose_receiver(Transit& answer, base::Instant now) {
@@ -292,8 +329,8 @@ void Forwarder::hand_over(const WaitingQueue::Filter& filter, base::Instant now,
                           const std::function<void(const Transit&)>& take) {
     // The farm hands over the jobs and answers that it follows.
     const auto is_wanted = [&](const WaitingQueue::Entry& entry) {
-        return !has_job_tag(*entry.body, entry.view()) && !calls_.farm().owns(entry.transit.job) &&
-               filter(entry);
+        return !has_job_tag(*entry.body, entry.view()) && !envelope::has_flow_tag(*entry.body) &&
+               !calls_.farm().owns(entry.transit.job) && filter(entry);
     };
     std::deque<WaitingQueue::Entry> all = calls_.farm().take_waiting(is_wanted);
     std::ranges::move(flow_.held().take_if(is_wanted), std::back_inserter(all));

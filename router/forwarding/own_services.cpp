@@ -1,6 +1,7 @@
 #include "router/forwarding/own_services.h"
 
 #include "envelope/address.h"
+#include "router/delivery/delivery.h"
 
 namespace jetway::router {
 
@@ -31,6 +32,8 @@ void OwnServices::take_notice(const Transit& transit, base::Instant now) {
             return calls_.take_request_notice(transit, error, now);
         case copies:
             return copies_.take_notice(transit.view, now);
+        case flow:
+            return delivery_.on_receipt(transit, now);
         case direct_link:
             return paths_.take_notice(transit);
         case job_notes:

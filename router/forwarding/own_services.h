@@ -14,6 +14,8 @@
 
 namespace jetway::router {
 
+class Delivery;
+
 class OwnServices {
 public:
     struct NotTaken {
@@ -30,12 +32,14 @@ public:
 
     // The references must outlive this object.
     OwnServices(const Options& options, ConnectionTable& connections, Paths& paths,
-                CopiedRequests& copies, Calls& calls, Calls::Outlet& outlet, OnRequest on_request)
+                CopiedRequests& copies, Calls& calls, Delivery& delivery, Calls::Outlet& outlet,
+                OnRequest on_request)
         : options_(options),
           connections_(connections),
           paths_(paths),
           copies_(copies),
           calls_(calls),
+          delivery_(delivery),
           outlet_(outlet),
           on_request_(std::move(on_request)) {}
 
@@ -56,6 +60,7 @@ private:
     Paths& paths_;
     CopiedRequests& copies_;
     Calls& calls_;
+    Delivery& delivery_;
     Calls::Outlet& outlet_;
     OnRequest on_request_;
     OnHttp on_http_;

@@ -7,6 +7,7 @@
 #include "envelope/address.h"
 #include "envelope/packer.h"
 #include "router/calls/envelope_spans.h"
+#include "router/delivery/delivery.h"
 
 namespace jetway::router {
 
@@ -19,6 +20,15 @@ bool says_not_arrived(std::string_view code) {
     using enum Refusal;
     return std::ranges::count(std::array{no_route, no_instance, overloaded, hop_limit, too_large},
                               code, refusal_code) != 0;
+}
+
+bool ignores_reply_to(Refusal refusal) {
+    return refusal == Refusal::bad_envelope || refusal == Refusal::forbidden_source ||
+           refusal == Refusal::forbidden;
+}
+
+bool goes_to_sender(const envelope::EnvelopeView& view, Refusal refusal) {
+    return ignores_reply_to(refusal) || Refuser::receiver_of_errors(view) == view.source;
 }
 
 bool takes_errors(std::string_view text) {
@@ -43,8 +53,7 @@ std::string_view Refuser::error_address(const Transit& transit, Refusal refusal,
     const Connection* from = connections_.find(transit.from);
     // If the envelope is malformed or forbidden, its `replyTo` is ignored, and the error goes to
     // the connection that sent it.
-    const bool to_sender = refusal == Refusal::bad_envelope ||
-                           refusal == Refusal::forbidden_source || refusal == Refusal::forbidden;
+    const bool to_sender = ignores_reply_to(refusal);
     if (to_sender && transit.origin == Origin::router && ground != Ground::access_rule) {
         return {};
     }
@@ -94,7 +103,7 @@ void Refuser::say_whether_run(const Transit& transit, envelope::ErrorFields& err
 }
 
 void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, std::string_view message,
-                     base::Instant now) {
+                     std::string_view at, base::Instant now) {
     transit.parse();
     const bool is_job = transit.is_job();
     if (is_job && calls_.farm().absorbs(transit, refusal, message, now)) {
@@ -111,6 +120,7 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, std::strin
         refusal = Refusal::link_lost;
     }
     ++counters_.refused[static_cast<std::size_t>(refusal)];
+    const bool is_in_flow = delivery_.absorbs(transit, refusal, message, now);
     Connection* from = connections_.find(transit.from);
     if (from != nullptr) {
         ++from->terminal.counters().refused;
@@ -119,7 +129,7 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, std::strin
     record_.count(view.destination, refusal);
     if (const envelope::Address sender = envelope::split_address(view.source);
         sender.machine == options_.machine && sender.service != "router" &&
-        sender.service != "echo" && view.error.empty() && !transit.dry() &&
+        sender.service != "echo" && view.error.empty() && !transit.dry() && !is_in_flow &&
         (view.timeout_at == 0 || view.answer_to() != view.source)) {
         ++counters_.dropped_own;
     }
@@ -136,25 +146,60 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, std::strin
         view.destination.starts_with("router@") && may_answer(transit, now)) {
         calls_.farm().on_forbidden_notice(view, now);
     }
-    const std::string_view to = error_address(transit, refusal, ground, now);
-    if (to.empty() && !is_job) {
+    if (is_in_flow) {
         return;
-    }
-    if (transit.trust == Trust::tunnel && !to.empty()) {
-        access_.own_callers().add(to);
     }
     envelope::ErrorFields error{
         .code = std::string(refusal_code(refusal)),
         .message = refusal == Refusal::no_route || refusal == Refusal::link_lost
                        ? machines_.explain_address(message, view.destination, now)
                        : std::string(message),
-        .at = options_.machine,
+        .at = std::string(at),
         .destination = std::string(base::utf8_prefix(view.destination, envelope::max_address))};
     say_whether_run(transit, error, now);
-    if (is_job && (calls_.farm().take_error(transit, to, error, now) || to.empty())) {
+    if (!is_job && (refusal == Refusal::no_route || refusal == Refusal::no_instance)) {
+        delivery_.suggest_wait(transit, error);
+    }
+    const bool is_of_flow = transit.delivery.report_to.is_set() || transit.delivery.was_released;
+    const Delivery::Told told = is_of_flow && !is_job
+                                    ? delivery_.on_refused(transit, refusal, error, now)
+                                    : Delivery::Told::nobody;
+    if (told == Delivery::Told::everybody ||
+        (told == Delivery::Told::sender && goes_to_sender(view, refusal))) {
         return;
     }
-    if (!is_job && to == view.reply_to && to != view.source && !is_reachable_(to, now)) {
+    const std::string_view to = error_address(transit, refusal, ground, now);
+    if (transit.trust == Trust::tunnel && !to.empty()) {
+        access_.own_callers().add(to);
+    }
+    const bool is_farms = is_job && calls_.farm().take_error(transit, to, error, now);
+    if (is_job && is_of_flow) {
+        delivery_.on_refused(transit, refusal, error, now);
+    }
+    if (!is_farms && !to.empty()) {
+        send_error(transit, to, error, !is_job && told == Delivery::Told::nobody, now);
+    }
+}
+
+void Refuser::send_error(const Transit& message, envelope::ErrorFields error, bool is_sender_told,
+                         base::Instant now) {
+    const Refusal refusal = refusal_of(error.code);
+    if (is_sender_told && goes_to_sender(message.view, refusal)) {
+        return;
+    }
+    const std::string_view to = error_address(
+        message, refusal, refusal == Refusal::forbidden ? Ground::access_rule : Ground::other, now);
+    error.destination = base::utf8_prefix(message.view.destination, envelope::max_address);
+    if (!to.empty()) {
+        send_error(message, to, error, !is_sender_told, now);
+    }
+}
+
+void Refuser::send_error(const Transit& transit, std::string_view to,
+                         const envelope::ErrorFields& error, bool may_tell_sender,
+                         base::Instant now) {
+    const envelope::EnvelopeView& view = transit.view;
+    if (may_tell_sender && to == view.reply_to && to != view.source && !is_reachable_(to, now)) {
         tell_sender(transit, error, now);
     }
     outlet_.originate({.source = {},

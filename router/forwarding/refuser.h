@@ -3,7 +3,7 @@
 //
 // Promises: no error answers another error, goes where the access rules forbid, or exceeds
 // limits.errors. An error has `notRun` only if the envelope has never left this router, or is a job
-// that no worker has begun. Further on, any earlier router may send a copy elsewhere, even afterwards.
+// that no worker has begun, or a message that its flow has released. Further on, any earlier router may send a copy elsewhere, even afterwards.
 // If a hairpin's receiver can't be reached either, its sender gets the error, too.
 // Left to Forwarder: deciding what is refused, and finding the way of the error envelope.
 #pragma once
@@ -20,6 +20,8 @@
 
 namespace jetway::router {
 
+class Delivery;
+
 class Refuser {
 public:
     using IsReachable = std::function<bool(std::string_view address, base::Instant now)>;
@@ -27,7 +29,7 @@ public:
     // All of these must outlive this object.
     Refuser(const Options& options, ConnectionTable& connections, AccessCheck& access, Calls& calls,
             const Reachability& machines, DuplicateWatch& duplicates, CopiedRequests& copies,
-            Counters& counters, Calls::Outlet& outlet, IsReachable is_reachable)
+            Counters& counters, Delivery& delivery, Calls::Outlet& outlet, IsReachable is_reachable)
         : options_(options),
           connections_(connections),
           access_(access),
@@ -36,6 +38,7 @@ public:
           duplicates_(duplicates),
           copies_(copies),
           counters_(counters),
+          delivery_(delivery),
           outlet_(outlet),
           is_reachable_(std::move(is_reachable)) {}
 
@@ -48,12 +51,19 @@ public:
 
     void refuse(const Transit& transit, Refusal refusal, std::string_view message,
                 base::Instant now) {
-        refuse(transit, refusal, Ground::other, message, now);
+        refuse(transit, refusal, Ground::other, message, options_.machine, now);
     }
     // Refuses it as `forbidden` by an access rule. The error goes to its `source`.
     void deny(const Transit& transit, std::string_view message, base::Instant now) {
-        refuse(transit, Refusal::forbidden, Ground::access_rule, message, now);
+        refuse(transit, Refusal::forbidden, Ground::access_rule, message, options_.machine, now);
     }
+    // Refuses a message with the reason for which another router has closed its flow.
+    void refuse_for(const Transit& message, const envelope::ErrorFields& why, base::Instant now) {
+        refuse(message, refusal_of(why.code), Ground::other, why.message, why.at, now);
+    }
+    // Sends the error for a message that another router has refused in its flow, and has counted.
+    void send_error(const Transit& message, envelope::ErrorFields error, bool is_sender_told,
+                    base::Instant now);
     // Only counts the refusal, because the envelope goes on in another way, or is a repeat.
     void drop(Refusal refusal) { ++counters_.refused[static_cast<std::size_t>(refusal)]; }
     // Refuses a frame that isn't an ENVELOPE: sends an error envelope to the connection itself.
@@ -74,7 +84,9 @@ private:
     enum class Ground : std::uint8_t { access_rule, other };
 
     void refuse(Transit transit, Refusal refusal, Ground ground, std::string_view message,
-                base::Instant now);
+                std::string_view at, base::Instant now);
+    void send_error(const Transit& transit, std::string_view to, const envelope::ErrorFields& error,
+                    bool may_tell_sender, base::Instant now);
     std::string_view error_address(const Transit& transit, Refusal refusal, Ground ground,
                                    base::Instant now);
     void say_whether_run(const Transit& transit, envelope::ErrorFields& error, base::Instant now);
@@ -89,6 +101,7 @@ private:
     DuplicateWatch& duplicates_;
     CopiedRequests& copies_;
     Counters& counters_;
+    Delivery& delivery_;
     Calls::Outlet& outlet_;
     IsReachable is_reachable_;
     RefusalRecord record_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "envelope/address.h"
+#include "envelope/flow.h"
 #include "router/forwarding/waiting_limit.h"
 
 namespace jetway::router {
@@ -49,6 +50,7 @@ void RouteWait::restore(const LeftEnvelope& envelope, base::Instant now) {
     transit.is_protected = envelope.is_protected;
     transit.job.role = envelope.job != 0 ? JobRole::owned : JobRole::none;
     transit.job.id = envelope.job;
+    transit.delivery = envelope.delivery;
     transit.has_left = envelope.job == 0;  // the previous router may have sent it
     queue_.add(transit, SIZE_MAX, now);
 }
@@ -57,7 +59,13 @@ bool RouteWait::expects_destination(Transit& transit, Refusal refusal, base::Ins
     const envelope::Address to = envelope::split_address(transit.view.destination);
     // A notice about a job is the only envelope to a router that has `inReplyTo`.
     const bool is_about_job = to.service == "router" && !transit.view.in_reply_to.empty();
-    Waiter waiter{.since = transit.arrived, .pin = transit.pin};
+    // Only its first router keeps a message of a flow for long, and an error never waits that long.
+    const bool obeys_wait =
+        !envelope::has_flow_tag(transit.body) && !transit.view.source.starts_with("router@");
+    Waiter waiter{.since = transit.arrived,
+                  .pin = transit.pin,
+                  .wait_ends_by = obeys_wait ? Availability::just_before_timeout(transit.view, now)
+                                             : transit.arrived};
     if (transit.view.is_answer() && transit.origin != Origin::router) {
         waiter.kind = Waiter::Kind::answer;
         waiter.timeout = route_timeout();

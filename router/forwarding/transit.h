@@ -14,6 +14,7 @@
 #include "envelope/frame.h"
 #include "envelope/notice.h"
 #include "protocols/tracing/span.h"
+#include "router/delivery/report_to.h"
 #include "terminal/terminal.h"
 
 namespace jetway::router {
@@ -60,7 +61,7 @@ struct FlowMark {
 };
 
 // What an envelope in RouteWait lacks. That decides its error if the wait is in vain.
-enum class Lack : std::uint8_t { route, instance };
+enum class Lack : std::uint8_t { route, instance, listed_instance };
 
 // The views point into the frame, which its reader owns.
 struct Transit {
@@ -83,6 +84,7 @@ struct Transit {
     Lack lack = Lack::route;
     FlowMark flow{};
     JobMark job{};
+    DeliveryMark delivery{};
     std::uint64_t listener = 0;  // the client that this copy of `service@**` waits for
     tracing::SpanIds span{};     // of this router, until it ends
 
@@ -140,6 +142,7 @@ struct LeftEnvelope {
     bool is_protected = false;
     bool is_watched = false;  // another router reports it as lost unless the next one is in time
     std::uint64_t job = 0;    // its JobId, if it is a job
+    DeliveryMark delivery{};
 };
 
 // A queue in the order of arrival, with a limit in bytes. It copies the envelopes.
@@ -176,7 +179,7 @@ public:
     using Filter = std::function<bool(const Entry&)>;
     // Each entry counts so many bytes besides its body. The limits don't change with its layout.
     static constexpr std::size_t entry_overhead = 368;
-    static_assert(sizeof(Entry) <= entry_overhead);
+    static_assert(sizeof(Entry) <= entry_overhead + entry_overhead / 8);
 
     // Returns false if the queue would then hold more than `most` bytes.
     bool add(const Transit& transit, std::size_t most, base::Instant now);

@@ -120,6 +120,8 @@ JobTicket OwnedJobs::begin(const WaitingQueue::Entry& entry, const ServiceEntry&
     job.flags = transit.flags;
     job.hops = transit.hops;
     job.from = transit.from;
+    job.report_to =
+        transit.delivery.report_to.is_set() ? transit.delivery.report_to : job.report_to;
     job.arrived = transit.arrived;
     job.sent_at = now;
     job.wait_left = transit.expires - now;
@@ -364,6 +366,7 @@ void OwnedJobs::end(JobId id, base::Instant now) {
     } else if (requeued_.erase(id) == 0) {
         withdrawn_.insert(id);
     }
+    peers_.outlet().settle(found->second.report_to, {}, now);
     by_request_.erase({found->second.request.key().hash(), id});
     jobs_.erase(found);
 }
@@ -412,11 +415,20 @@ KeptAnswer OwnedJobs::outcome_of(JobId id, const OwnedJob& job) const {
 void OwnedJobs::fail(JobId id, Refusal refusal, std::string why, base::Instant now,
                      const std::string& at) {
     const OwnedJob job = jobs_.at(id);
+    const envelope::ErrorFields error{std::string(refusal_code(refusal)), std::move(why),
+                                      at.empty() ? peers_.options().machine : at,
+                                      job.request.service};
+    end_with(id, error, now);
+    answers_.keep_error(outcome_of(id, job), job.request.answer_to, job.request.id, error, now);
+}
+
+// The error is the job's one outcome, so only a flush of its sender hears of it, too.
+void OwnedJobs::end_with(JobId id, const envelope::ErrorFields& error, base::Instant now) {
+    peers_.outlet().settle(std::exchange(jobs_.at(id).report_to, {}),
+                           {.kind = envelope::Fate::Kind::raised,
+                            .error = std::make_shared<const envelope::ErrorFields>(error)},
+                           now);
     end(id, now);
-    answers_.keep_error(outcome_of(id, job), job.request.answer_to, job.request.id,
-                        {std::string(refusal_code(refusal)), std::move(why),
-                         at.empty() ? peers_.options().machine : at, job.request.service},
-                        now);
 }
 
 // No error may say that a job has not started, if an earlier attempt has.
@@ -436,7 +448,7 @@ void OwnedJobs::on_refused(JobId id, KeptAnswer& outcome, envelope::ErrorFields&
             error.code = refusal_code(Refusal::link_lost);
         }
     }
-    end(id, now);
+    end_with(id, error, now);
 }
 
 JobId OwnedJobs::find_running(const envelope::RequestKey& request) const {

@@ -31,6 +31,7 @@ struct OwnedJob {
     std::string receiver{};   // the machine that has to get all its outcomes
     base::Duration loss_timeout{};
     base::Duration run_timeout{};
+    ReportTo report_to{};
     bool is_cancelled = false;
     bool has_timed_out = false;  // the receiver has that error already
 
@@ -154,6 +155,7 @@ private:
     bool seems_offline(const SentAttempt& attempt, const OwnedJob& job) const;
     void fail(JobId id, Refusal refusal, std::string why, base::Instant now,
               const std::string& at = {});
+    void end_with(JobId id, const envelope::ErrorFields& error, base::Instant now);
     void count_loss(const OwnedJob& job, bool runs_again, const std::string& why);
     KeptAnswer outcome_of(JobId id, const OwnedJob& job) const;
 

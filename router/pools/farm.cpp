@@ -68,7 +68,7 @@ JobFacts::Workers Farm::workers_for(const Request& request, const PoolKey& key,
     const Destination& to = request.to;
     if (request.decision.outcome == Decision::Outcome::delivered ||
         (request.is_bound_here()
-             ? to.service->listed_here && !of_.availability.awaits(to.address, now)
+             ? to.service->listed_here && !of_.availability.is_returning(to.address, now)
              : pools_.can_serve(key, now))) {
         return JobFacts::Workers::present;
     }

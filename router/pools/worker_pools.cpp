@@ -74,7 +74,9 @@ Waiter WorkerPools::waiter_for(const PoolKey& key, Waiter::Kind kind, base::Inst
     return {.kind = kind,
             .since = since,
             .timeout = availability_.loss_timeout(policy),
-            .pool_wait = policy != nullptr ? policy->wait : base::Duration{}};
+            .pool_wait = policy != nullptr && policy->wait > base::Duration{}
+                             ? policy->wait
+                             : availability_.mesh_wait()};
 }
 
 bool WorkerPools::can_serve(const PoolKey& key, base::Instant now) const {
@@ -427,8 +429,12 @@ void WorkerPools::refuse_without_worker(Pool& pool, const PoolWorkers& workers, 
     }
     pool.empty_since = std::min(pool.empty_since, now);
     Waiter waiter = waiter_for(pool.key, Waiter::Kind::queued_job, pool.empty_since);
+    const services::Policy* policy = policy_of(pool.key.name);
+    const bool has_own_wait = policy != nullptr && policy->wait > base::Duration{};
     const auto deadline_of = [&](const WaitingQueue::Entry& job) {
         waiter.queued_at = job.since;
+        waiter.wait_ends_by =
+            has_own_wait ? base::never : Availability::just_before_timeout(job.view(), job.since);
         return availability_.of({pool.key.name, pool.key.machine}, waiter, now).until;
     };
     const base::Instant deadline = deadline_of(pool.unbound.entries().front());
@@ -436,7 +442,7 @@ void WorkerPools::refuse_without_worker(Pool& pool, const PoolWorkers& workers, 
         refuse_all(pool.unbound.take_all(), Refusal::unsupported,
                    "the routers of its workers are too old for this policy", now);
     } else if (workers.has_one_too_far() && !workers.is_one_expected() &&
-               !availability_.awaits({pool.key.name, {}}, now)) {
+               !availability_.is_returning({pool.key.name, {}}, now)) {
         refuse_all(pool.unbound.take_all(), Refusal::hop_limit,
                    "its workers are beyond the hop limit; the job has not started", now);
     } else if (now < deadline) {
@@ -458,8 +464,9 @@ void WorkerPools::refuse_without_worker(Pool& pool, const PoolWorkers& workers, 
             wake_at(pool.review_cut_off_at);
         }
         const std::string why =
-            wait > base::Duration{}
+            has_own_wait
                 ? "no worker has come within the pool's `wait` of " + base::format_duration(wait)
+            : wait > base::Duration{} ? "the pool has no worker, and none has come in time"
             : availability_.machines().unreachable_since(pool.key.name, pool.key.machine)
                 ? "this machine can't reach its workers, and the pool has no `wait`"
                 : "its workers have ended or are drained";

@@ -46,6 +46,8 @@ constexpr std::string_view wrapper_begin = " split=";
 constexpr std::string_view wrapper_end = ":1 split=";
 // Routers of 0.5.0 unwrap `spread`, and would ignore a whole policy with the value `nearest`.
 constexpr std::string_view wire_spread_option = "spread2";
+// They would do the same with `wait` outside a pool.
+constexpr std::string_view wire_wait_option = "wait2";
 
 std::string newer_options(const Policy& policy, std::string_view before, std::string_view after) {
     std::string text;
@@ -54,7 +56,10 @@ std::string newer_options(const Policy& policy, std::string_view before, std::st
     };
     for (const OutageTime& time : outage_times) {
         if (policy.*time.member > base::Duration{}) {
-            add(time.option, base::format_duration(policy.*time.member));
+            const bool is_new = time.member == &Policy::wait && before == wrapper_begin &&
+                                policy.kind != Policy::Kind::pool;
+            add(is_new ? wire_wait_option : time.option,
+                base::format_duration(policy.*time.member));
         }
     }
     if (policy.reruns > 0) {
@@ -77,8 +82,8 @@ std::string newer_options(const Policy& policy, std::string_view before, std::st
 
 std::string with_unwrapped_options(std::string_view text) {
     std::string plain(text);
-    for (const char* option : {"outage_timeout=", "wait=", "lost_after=", "reruns=", "run_timeout=",
-                               "job_memory=", "spread=", "spread2=", "queries="}) {
+    for (const char* option : {"outage_timeout=", "wait=", "wait2=", "lost_after=", "reruns=",
+                               "run_timeout=", "job_memory=", "spread=", "spread2=", "queries="}) {
         const std::size_t begin = plain.find(std::string(wrapper_begin) + option);
         if (const std::size_t end = plain.find(wrapper_end, begin); end != std::string::npos) {
             plain.erase(end, wrapper_end.size());
@@ -219,11 +224,10 @@ std::string Policy::wire_text() const {
 }
 
 Result<void> Policy::set(std::string_view option, std::string_view value) {
-    option = option == wire_spread_option ? "spread" : option;
+    option = option == wire_spread_option ? "spread" : option == wire_wait_option ? "wait" : option;
     if (kind != Kind::pool && !value.empty() &&
-        (option == "wait" || option == "lost_after" || option == "reruns" ||
-         option == "run_timeout" || option == "job_memory" || option == "spread" ||
-         option == "queries")) {
+        (option == "lost_after" || option == "reruns" || option == "run_timeout" ||
+         option == "job_memory" || option == "spread" || option == "queries")) {
         return base::Error{"EINVAL", base::in_quotes(option) + " needs the policy `pool`, not " +
                                          base::in_quotes(names[static_cast<std::size_t>(kind)])};
     }
@@ -324,11 +328,13 @@ Result<Policy> parse_policy(std::string_view text, Policy otherwise) {
         if (name == names.end()) {
             return bad(text);
         }
+        const bool was_pool = otherwise.kind == Policy::Kind::pool;
         otherwise.kind = static_cast<Policy::Kind>(name - names.begin());
         otherwise.key = Policy::Key::none;
         otherwise.header.clear();
         if (otherwise.kind != Policy::Kind::pool) {
-            otherwise.wait = otherwise.lost_after = otherwise.run_timeout = {};
+            otherwise.wait = was_pool ? base::Duration{} : otherwise.wait;
+            otherwise.lost_after = otherwise.run_timeout = {};
             otherwise.job_memory = otherwise.reruns = 0;
             otherwise.prefers_own_machine = true;
             otherwise.has_direct_queries = otherwise.prefers_nearest_machine = false;

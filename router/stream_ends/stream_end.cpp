@@ -38,7 +38,7 @@ void StreamEnd::send(base::ByteView bytes, const std::shared_ptr<base::Bytes>* o
                      base::Instant now) {
     streams::Streams* streams = begin_call();
     if (streams == nullptr) {
-        return;
+        return is_waiting_ ? base::append(early_, bytes) : void();
     }
     note(record.meter.on_bytes(!use().is_server(), bytes, now), now);
     owner_.on_traffic(*this, bytes.size());
@@ -56,8 +56,8 @@ void StreamEnd::passed_on(std::size_t bytes) {
 }
 
 void StreamEnd::end(base::Instant now) {
+    has_ended_ = true;
     if (streams::Streams* streams = begin_call()) {
-        has_ended_ = true;
         note(record.meter.on_end(!use().is_server(), now), now);
         streams->end(id_);
     }
@@ -65,6 +65,7 @@ void StreamEnd::end(base::Instant now) {
 
 void StreamEnd::reset(const base::Error& why, base::Instant now) {
     program_ = nullptr;
+    is_waiting_ = false;
     if (streams::Streams* streams = begin_call()) {
         const std::shared_ptr<StreamEnd> alive = shared_from_this();
         streams_ = nullptr;
@@ -74,8 +75,8 @@ void StreamEnd::reset(const base::Error& why, base::Instant now) {
 }
 
 void StreamEnd::reset_after_sent(const base::Error& why, base::Instant now) {
+    can_repeat_ = false;
     if (streams::Streams* streams = begin_call()) {
-        can_repeat_ = false;
         note(record.meter.on_end(!use().is_server(), now), now);
         streams->reset_after_sent(id_, why);
     }
@@ -117,14 +118,20 @@ void StreamEnd::on_broken(const base::Error& why) {
     if (is_reached_) {
         note(record.meter.on_end(use().is_server(), owner_.now()), owner_.now());
     }
-    if (owner_.on_broken(*this, why, !is_reached_ && can_repeat_)) {
-        repeat_early();
-    } else {
-        std::exchange(program_, nullptr)->on_broken(owner_.explain(*this, why));
+    if (!owner_.on_broken(*this, why, can_repeat())) {
+        give_up(owner_.explain(*this, why));
+    } else if (!is_waiting_) {
+        go_on();
     }
 }
 
-void StreamEnd::repeat_early() {
+void StreamEnd::give_up(const base::Error& why) {
+    is_waiting_ = false;
+    std::exchange(program_, nullptr)->on_broken(why);
+}
+
+void StreamEnd::go_on() {
+    is_waiting_ = false;
     if (!early_.empty()) {
         send(std::exchange(early_, {}), nullptr, owner_.now());
     }

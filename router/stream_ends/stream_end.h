@@ -40,7 +40,7 @@ public:
         virtual void on_gone(StreamEnd& end, const base::Error* why, base::Instant now) = 0;
         // Adds what is known about the machine at the other end to an error.
         virtual base::Error explain(const StreamEnd& end, base::Error why) const = 0;
-        // The stream has broken. Returns true if it has called attach() with another one.
+        // The stream has broken. Returns true if it has called attach() with another one, or wait().
         virtual bool on_broken(StreamEnd& end, const base::Error& why, bool can_repeat) = 0;
     };
 
@@ -51,6 +51,7 @@ public:
         std::vector<std::uint64_t> tried{};    // instances; the last one is in use
         std::shared_ptr<const void> chosen{};  // see ChosenInstance
         bool awaits_route = false;             // its machine has had none since it was chosen
+        base::Instant waits_until = base::never;  // from the time that it first found no instance
         bool is_substitute = false;            // the target has named another instance as its first
     };
 
@@ -61,12 +62,15 @@ public:
     bool was_cut() const { return was_cut_; }
     bool is_reached() const { return is_reached_; }
     // True if another instance could still get everything that the program has sent.
-    bool can_move() const { return streams_ != nullptr && !is_reached_ && can_repeat_; }
+    bool can_repeat() const { return !is_reached_ && can_repeat_; }
+    bool can_move() const { return streams_ != nullptr && can_repeat(); }
 
     void send(base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner, base::Instant now);
     std::size_t room() const { return streams_ != nullptr ? streams_->room(id_) : 0; }
     std::size_t read_bytes_max() const {
-        return streams_ != nullptr ? streams_->read_bytes_max(id_) : SIZE_MAX;
+        return streams_ != nullptr ? streams_->read_bytes_max(id_)
+               : is_waiting_       ? early_bytes_max
+                                   : SIZE_MAX;
     }
     bool has_memory() const { return streams_ != nullptr && streams_->has_memory(); }
     void passed_on(std::size_t bytes);
@@ -86,6 +90,11 @@ public:
 
     streams::StreamId id() const { return id_; }
     void attach(streams::Streams& streams, streams::StreamId id);
+    // It has no stream, and no room, until the owner calls attach() and go_on(), or give_up().
+    void wait() { is_waiting_ = true; }
+    bool is_waiting() const { return is_waiting_; }
+    void go_on();
+    void give_up(const base::Error& why);
     // Returns false if the stream is gone.
     bool accept(streams::Handler& program);
     // Breaks the stream. The program hears of it at tell_cut().
@@ -104,7 +113,6 @@ private:
 
     streams::Streams* begin_call();
     void note(const StreamMeter::Seen& seen, base::Instant now);
-    void repeat_early();
 
     Owner& owner_;
     streams::Handler* program_;
@@ -115,6 +123,7 @@ private:
     bool is_reached_ = false;
     bool has_ended_ = false;  // the program sends nothing more
     bool was_cut_ = false;
+    bool is_waiting_ = false;
 };
 
 }  // namespace jetway::router

@@ -16,6 +16,7 @@ constexpr std::string_view not_reached_code = "no-instance";
 // In the place of an instance's address.
 constexpr std::string_view proxy_address = "http-rules";
 constexpr std::string_view proxy_address_of_message = "http-rules-message";
+constexpr base::Duration waiting_stream_interval = std::chrono::milliseconds(250);
 
 }  // namespace
 
@@ -53,17 +54,23 @@ StreamEnds::Opened StreamEnds::connect(const StreamTarget& target, const StreamC
                                        streams::Handler& program) {
     std::shared_ptr<StreamEnd> end = make_end(&program);
     end->record.is_logged = true;
-    if (const base::Result<void> chosen = choose(*end, {target, caller}); !chosen) {
-        log_.meter_refused(target.to);
-        // No missing member tells `doctor` of a service that has left with an ephemeral one.
-        if (chosen.error().code == "no-route" && of_.options.keeps_members &&
-            of_.forwarder.table().has_forgotten(target.to)) {
-            of_.forwarder.refusal_log().note(Refusal::no_route, target.to, caller.owner, "streams",
-                                             chosen.error().detail, of_.now);
-        }
-        return log_.note_refused(target.to, caller.owner, chosen.error());
+    if (const base::Result<void> chosen = choose(*end, {target, caller});
+        !chosen && !wait_for_instance(*end, {target, caller}, chosen.error())) {
+        return note_refused(target, caller, chosen.error());
     }
     return end;
+}
+
+base::Error StreamEnds::note_refused(const StreamTarget& target, const StreamCaller& caller,
+                                     const base::Error& why) {
+    log_.meter_refused(target.to);
+    // No missing member tells `doctor` of a service that has left with an ephemeral one.
+    if (why.code == "no-route" && of_.options.keeps_members &&
+        of_.forwarder.table().has_forgotten(target.to)) {
+        of_.forwarder.refusal_log().note(Refusal::no_route, target.to, caller.owner, "streams",
+                                         why.detail, of_.now);
+    }
+    return log_.note_refused(target.to, caller.owner, why);
 }
 
 StreamEnds::Opened StreamEnds::join_caller(const envelope::Ticket& ticket, const std::string& owner,
@@ -189,6 +196,49 @@ void StreamEnds::review_opening() {
     }
     for (const auto& [stream, end] : stranded) {
         end->withdraw({"no-route", "the machine can't be reached"});
+    }
+}
+
+// A server can be down while its instance is still listed. So each try begins with all instances.
+bool StreamEnds::wait_for_instance(StreamEnd& end, StreamEnd::Attempts attempts,
+                                   const base::Error& why) {
+    const auto [service, machine] = envelope::split_address(attempts.target.to);
+    attempts.waits_until =
+        std::min(attempts.waits_until, of_.now + of_.availability.wait_of(service));
+    if ((why.code != "no-route" && why.code != not_reached_code) ||
+        attempts.waits_until <= of_.now || !end.can_repeat() ||
+        !(machine.empty() || machine == of_.options.machine ||
+          of_.availability.has_heard_of(envelope::make_address("router", machine))) ||
+        !find_place(attempts.caller.owner)) {
+        return false;
+    }
+    places_.take(attempts.caller.owner);
+    attempts.tried.clear();
+    attempts.chosen = nullptr;
+    end.record.attempts = std::move(attempts);
+    end.wait();
+    waiting_.push_back(end.shared_from_this());
+    review_waiting_at_ = std::min(review_waiting_at_, of_.now + waiting_stream_interval);
+    return true;
+}
+
+void StreamEnds::review_waiting() {
+    review_waiting_at_ = base::never;
+    for (const std::shared_ptr<StreamEnd>& end : std::exchange(waiting_, {})) {
+        const StreamEnd::Attempts attempts = *std::exchange(end->record.attempts, std::nullopt);
+        places_.give_back(attempts.caller.owner);
+        if (!end->is_waiting()) {
+            continue;
+        }
+        const base::Result<void> chosen =
+            is_stopped_         ? shutting_down()
+            : end->can_repeat() ? choose(*end, attempts)
+                                : base::Error{"ECONNRESET", "the program has given up"};
+        if (chosen) {
+            end->go_on();
+        } else if (!wait_for_instance(*end, attempts, chosen.error())) {
+            end->give_up(note_refused(attempts.target, attempts.caller, chosen.error()));
+        }
     }
 }
 
@@ -474,7 +524,8 @@ bool StreamEnds::on_broken(StreamEnd& end, const base::Error& why, bool can_repe
     }
     const std::uint64_t dropped_before = dropped_bytes_;
     on_gone(end, &why, of_.now);
-    if (attempts && choose(end, std::move(*attempts))) {
+    if (const base::Result<void> next = attempts ? choose(end, *attempts) : why;
+        next || (attempts && wait_for_instance(end, std::move(*attempts), next.error()))) {
         dropped_bytes_ = dropped_before;  // the next instance gets them
         return true;
     }
@@ -595,6 +646,7 @@ void StreamEnds::stop_protected() {
 
 void StreamEnds::stop_all() {
     is_stopped_ = true;
+    review_waiting_at_ = waiting_.empty() ? base::never : of_.now;
     send_callers_back();
     end_tickets(of_.now + CallTickets::lifetime, shutting_down());
     cut_if([this](const StreamEnd::Record& record) {
@@ -609,6 +661,9 @@ void StreamEnds::turn() {
     }
     if (std::exchange(has_new_table_, false)) {
         review_opening();
+    }
+    if (review_waiting_at_ <= of_.now) {
+        review_waiting();
     }
     if (tickets_.next_deadline() <= of_.now) {
         end_tickets(of_.now, {"timeout", "no handler has taken the call"});

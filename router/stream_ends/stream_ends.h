@@ -8,6 +8,7 @@
 // the instance. For a protected service, it takes a tunnel if a relay is between the two routers.
 // Relays keep no state, so a stream outlives them. If the instance can't be dialled, the first router
 // sends the program's first bytes to another one, unless the program has sent more than it keeps.
+// If no instance is left, the program waits for as long as the service's `wait` says.
 //
 // Promises: a program that could not be served, or whose stream has broken, gets an error or
 // on_broken(). Each owner gets its base::FairShare of the streams that are opened here.
@@ -129,7 +130,8 @@ public:
     bool is_idle() const { return !has_news_ && of_.transport.is_idle(); }
     base::Instant next_deadline() const {
         return has_news() ? of_.now
-                          : std::min(of_.transport.next_deadline(), tickets_.next_deadline());
+                          : std::min({of_.transport.next_deadline(), tickets_.next_deadline(),
+                                      review_waiting_at_});
     }
 
 private:
@@ -143,6 +145,10 @@ private:
     base::Result<void> find_place(const std::string& owner);
     bool has_better_instance(const StreamEnd& end) const;
     void review_opening();
+    bool wait_for_instance(StreamEnd& end, StreamEnd::Attempts attempts, const base::Error& why);
+    void review_waiting();
+    base::Error note_refused(const StreamTarget& target, const StreamCaller& caller,
+                             const base::Error& why);
     void take(const StreamTransport::Asked& asked);
     base::Result<void> admit(StreamEnd& end, const envelope::StreamRequest& request,
                              Incoming& incoming);
@@ -177,6 +183,8 @@ private:
     std::unordered_map<streams::StreamId, std::shared_ptr<StreamEnd>> ends_;
     base::FairShare places_;  // of the streams that programs have opened here, and of the tickets
     std::vector<std::pair<std::shared_ptr<StreamEnd>, base::Error>> cut_;  // until the next turn
+    std::vector<std::shared_ptr<StreamEnd>> waiting_;  // for an instance; each has a place
+    base::Instant review_waiting_at_ = base::never;
     Effects effects_;
     std::uint64_t refusals_noted_ = 0;
     std::uint64_t dropped_bytes_ = 0;

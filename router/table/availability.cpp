@@ -21,10 +21,9 @@ void extend(Availability::Verdict& verdict, base::Instant until, Availability::R
     }
 }
 
-}  // namespace
-
-const services::Policy* pool_policy(const RouteTable& table, const Reachability& machines,
-                                    std::string_view name) {
+// The policy of a service, also if no machine lists it any more.
+const services::Policy* known_policy(const RouteTable& table, const Reachability& machines,
+                                     std::string_view name) {
     const ServiceEntry* service = table.service(name);
     const services::Policy* policy =
         service != nullptr ? service->policy.get() : table.declared_policy(name);
@@ -36,11 +35,19 @@ const services::Policy* pool_policy(const RouteTable& table, const Reachability&
     if (const auto found = has_left ? all.find(name) : all.end(); found != all.end()) {
         const Reachability::Departed& departed = found->second;
         if (departed.service != name) {
-            return pool_policy(table, machines, departed.service);
+            return known_policy(table, machines, departed.service);
         }
         policy =
             table.accepts_policy_of(departed.pool_machine, name) ? departed.pool.get() : policy;
     }
+    return policy;
+}
+
+}  // namespace
+
+const services::Policy* pool_policy(const RouteTable& table, const Reachability& machines,
+                                    std::string_view name) {
+    const services::Policy* policy = known_policy(table, machines, name);
     return policy != nullptr && policy->kind == services::Policy::Kind::pool ? policy : nullptr;
 }
 
@@ -51,6 +58,34 @@ bool Availability::has_heard_of(std::string_view address) const {
     }
     return table_.service(service) != nullptr || table_.has_forgotten(service) ||
            table_.declared_policy(service) != nullptr || machines().departed().contains(service);
+}
+
+base::Duration Availability::wait_of(std::string_view name) const {
+    if (is_stopped_ || name.empty() || envelope::reserved_name(name)) {
+        return {};
+    }
+    const services::Policy* policy = known_policy(table_, machines(), name);
+    if (policy != nullptr && policy->wait > base::Duration{}) {
+        return policy->wait;
+    }
+    const base::Duration wait = mesh_wait();
+    return wait > base::Duration{} && has_heard_of(name) ? wait : base::Duration{};
+}
+
+base::Duration Availability::mesh_wait() const {
+    constexpr std::uint64_t day_ms = std::uint64_t{24} * 3'600'000;
+    const MachineEntry* issuer = options_.wait > base::Duration{} || options_.issuer.empty()
+                                     ? nullptr
+                                     : table_.machine(options_.issuer);
+    return issuer != nullptr && !issuer->self && issuer->catalog != nullptr
+               ? std::chrono::milliseconds(std::min(issuer->catalog->wait_ms, day_ms))
+               : options_.wait;
+}
+
+bool Availability::has_departed(std::string_view name) const {
+    const ServiceEntry* service = table_.service(name);
+    return !envelope::reserved_name(name) && has_heard_of(name) &&
+           (service == nullptr || std::ranges::none_of(service->offers, &Offer::up));
 }
 
 base::Duration Availability::loss_timeout(const services::Policy* policy) const {
@@ -65,12 +100,32 @@ bool Availability::is_reachable(std::string_view machine) const {
     return known != nullptr && known->reachable();
 }
 
+// No wait helps a call that an instance which is up can't take, or one to a misspelt machine.
+bool Availability::awaits_instance(const envelope::Address& to) const {
+    const ServiceEntry* service = table_.service(to.service);
+    const auto is_there = [&](const Offer& offer) {
+        const MachineEntry& machine = table_.machine_at(offer.machine);
+        return offer.up() && machine.reachable() &&
+               (to.machine.empty() || to.machine == machine.name);
+    };
+    return wait_of(to.service) > base::Duration{} &&
+           (service == nullptr || std::ranges::none_of(service->offers, is_there)) &&
+           (to.machine.empty() || to.machine == options_.machine ||
+            machines().state_of(to.machine) != Reachability::State::unknown);
+}
+
 Availability::Verdict Availability::for_envelope(const envelope::Address& to,
                                                  const Waiter& waiter) const {
     Verdict verdict;
     const base::Instant expected = to.service.empty() ? machines().expected_until(to.machine)
                                                       : returning_.until(to, waiter.pin);
     extend(verdict, std::min(expected, waiter.since + 2 * restart_timeout), Reason::restart);
+    const bool is_stranded = has_announced_stop_ && waiter.pin == options_.machine;
+    if (!is_stranded && waiter.wait_ends_by > waiter.since && !to.everywhere() &&
+        awaits_instance(to)) {
+        extend(verdict, std::min(waiter.since + wait_of(to.service), waiter.wait_ends_by),
+               Reason::pool_wait);
+    }
     // When a link comes up, a request can arrive before the route back to its caller.
     if (waiter.kind == Waiter::Kind::answer && !to.machine.empty() && !to.everywhere() &&
         !is_reachable(to.machine)) {
@@ -109,7 +164,9 @@ Availability::Verdict Availability::for_pool(const envelope::Address& pool,
         extend(verdict, job.since + worker_timeout, Reason::worker_restart);
     }
     if (job.pool_wait > base::Duration{}) {
-        extend(verdict, std::max(job.since, job.queued_at) + job.pool_wait, Reason::pool_wait);
+        extend(verdict,
+               std::min(std::max(job.since, job.queued_at) + job.pool_wait, job.wait_ends_by),
+               Reason::pool_wait);
     }
     return verdict;
 }

@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "envelope/envelope.h"
 #include "router/connections/options.h"
 #include "router/table/returning.h"
 
@@ -40,6 +41,8 @@ struct Waiter {
     base::Instant queued_at{};   // for a queued job
     base::Duration pool_wait{};  // the `wait` of its pool
     std::string_view pin{};      // the machine that a copy of `service@*` is for
+    // The `wait` of an envelope's service, or that of the mesh for a job, ends then at the latest.
+    base::Instant wait_ends_by = base::never;
 };
 
 // The policy of a pool, also if no machine lists it any more, or nullptr for any other service.
@@ -85,6 +88,22 @@ public:
     bool awaits(const envelope::Address& destination, base::Instant now) const {
         return !of(destination, {.since = now}, now).is_gone();
     }
+    // The same, but only if a restart or a change of links is the reason.
+    bool is_returning(const envelope::Address& destination, base::Instant now) const {
+        return !of(destination, {.since = now, .wait_ends_by = now}, now).is_gone();
+    }
+    // When a call must stop waiting, so that its caller gets the cause instead of its own timeout.
+    static base::Instant just_before_timeout(const envelope::EnvelopeView& call,
+                                             base::Instant now) {
+        const std::uint32_t early_ms = std::min<std::uint32_t>(call.timeout_ms / 2, 200);
+        return call.timeout_at == 0 ? base::never
+                                    : now + std::chrono::milliseconds(call.timeout_ms - early_ms);
+    }
+    // How long calls wait while this service has no instance. It is zero for an unknown name.
+    base::Duration wait_of(std::string_view service) const;
+    base::Duration mesh_wait() const;  // for a service whose policy has none
+    // True if the service is known, and none of its instances is up.
+    bool has_departed(std::string_view service) const;
     bool is_restarting(std::string_view machine, base::Instant now) const {
         return of({{}, machine}, {Waiter::Kind::tunnel}, now).until > now;
     }
@@ -103,6 +122,8 @@ public:
                             const std::function<base::Duration()>& round_trip, base::Instant now);
     // This router stops, so nothing waits any more.
     void stop();
+    // No next router takes over the envelopes that have come here for an instance, so they stop waiting.
+    void announce_stop() { has_announced_stop_ = true; }
 
     Reachability& machines() { return returning_.machines(); }
     const Reachability& machines() const { return returning_.machines(); }
@@ -110,6 +131,7 @@ public:
     const Returning& returning() const { return returning_; }
 
 private:
+    bool awaits_instance(const envelope::Address& to) const;
     Verdict for_envelope(const envelope::Address& to, const Waiter& waiter) const;
     Verdict for_pool(const envelope::Address& pool, const Waiter& job) const;
     Verdict for_running_job(std::string_view machine, const Waiter& job) const;
@@ -117,6 +139,7 @@ private:
     const Options& options_;
     const RouteTable& table_;
     Returning returning_;
+    bool has_announced_stop_ = false;
     bool is_stopped_ = false;
 };
 

@@ -456,7 +456,7 @@ std::vector<const ServiceEntry*> RouteTable::finish() {
         set_capabilities(service);
         ninep_version_ += was_ninep || service.ninep ? 1 : 0;
         if (service.offers.empty()) {
-            forgotten_[forgotten_count_++ % forgotten_.size()] = Hash()(service.name);
+            note_forgotten(Hash()(service.name));
             services_.erase(services_.find(service.name));
         } else {
             computed.push_back(&service);

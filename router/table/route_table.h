@@ -64,6 +64,7 @@ struct MachineEntry {
     bool knows_calls() const { return catalog == nullptr || catalog->calls; }
     bool knows_jobs() const { return catalog == nullptr || catalog->jobs; }
     bool owns_jobs() const { return catalog == nullptr || catalog->owns_jobs; }
+    bool takes_flows() const { return catalog != nullptr && catalog->flows; }
     bool reports_transfers() const { return catalog == nullptr || catalog->transfers; }
     // The incarnation with which its router has started, or 0 for this machine.
     std::uint64_t incarnation() const {
@@ -250,6 +251,14 @@ public:
     // True for the last services that have left the mesh.
     bool has_forgotten(std::string_view service) const {
         return std::find(forgotten_.begin(), forgotten_.end(), Hash()(service)) != forgotten_.end();
+    }
+    // The next router of this machine takes those over.
+    std::vector<std::size_t> forgotten() const {
+        return {forgotten_.begin(), forgotten_.begin() + static_cast<std::ptrdiff_t>(std::min(
+                                                             forgotten_count_, forgotten_.size()))};
+    }
+    void note_forgotten(std::size_t hash) {
+        forgotten_[forgotten_count_++ % forgotten_.size()] = hash;
     }
     // A command or mesh.yml can give a policy to a service that no machine lists.
     const services::Policy* declared_policy(std::string_view service) const;

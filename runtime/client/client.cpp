@@ -494,7 +494,7 @@ void Client::refuse(std::uint64_t job, const base::Error& why) {
 }
 
 void Client::skip(std::uint64_t job) {
-    core_->services.inbox().finish(job);
+    core_->services.skip(job);
     wake();
 }
 
@@ -627,11 +627,14 @@ base::Result<void> Client::settle() {
         if (!is_open()) {
             break;
         }
-        const auto is_read = std::make_shared<bool>(false);
-        core_->protocol.sync([is_read] { *is_read = true; });
-        wake();
-        if (!runtime_.wait_until([&] { return *is_read; }, runtime_.now() + options_.timeout)) {
-            return base::Error{"timeout", "the router did not read everything in time"};
+        // The router reports refusals at the end of its turn, which is after its first PONG.
+        for (int round = 0; round < 2 && is_open(); ++round) {
+            const auto is_read = std::make_shared<bool>(false);
+            core_->protocol.sync([is_read] { *is_read = true; });
+            wake();
+            if (!runtime_.wait_until([&] { return *is_read; }, runtime_.now() + options_.timeout)) {
+                return base::Error{"timeout", "the router did not read everything in time"};
+            }
         }
     } while (calls.has_answers());
     if (std::exchange(may_have_lost_, false)) {

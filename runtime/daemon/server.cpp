@@ -37,6 +37,7 @@ transport::HandshakeLimits limits_of(const config::HandshakeBounds& bounds) {
 router::Options with_incarnation(router::Options options) {
     options.incarnation = io::wall_clock_ms();
     options.numbering = static_cast<std::uint16_t>(std::random_device()());
+    options.flow_secret = std::uint64_t{std::random_device()()} << 32U | std::random_device()();
     return options;
 }
 

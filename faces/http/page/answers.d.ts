@@ -33,6 +33,7 @@ interface Statistics {
   uptimeMs: number;
   state: string;
   envelopes: { received: number };
+  messages?: { unsettled: number; resent: number; released: number; failed: number };
   terminals: { peer: string; bytesIn: number; bytesOut: number; envelopesIn: number; envelopesOut: number }[];
   links: LinkReport[];
   process: { cpuMicroseconds: number; residentBytes: number };

@@ -66,6 +66,11 @@ function groupView({ mesh, grouped, place }) {
   };
 }
 
+/** @param {NonNullable<Statistics["messages"]>} messages */
+const messagesNote = ({ unsettled, resent, released, failed }) =>
+  unsettled + resent + released + failed > 0 &&
+  ui.note(`Messages from here: ${unsettled} unsettled, ${resent} resent, ${released} released, ${failed} failed.`);
+
 /** @param {Context} context @returns {View} */
 export function machineView(context) {
   const { mesh, links, place } = context;
@@ -98,6 +103,7 @@ export function machineView(context) {
             ["Router CPU", format.percent(machine.rate(({ process }) => process.cpuMicroseconds) / 1e6)],
             ["Memory", format.bytes(statistics.process.residentBytes)],
           ]),
+        statistics?.messages && messagesNote(statistics.messages),
         statistics && ui.note(`Version ${statistics.version}, running for ${format.age(statistics.uptimeMs)}.`),
       ),
       machine.roles.length > 0 && ui.note(`Roles: ${machine.roles.join(", ")}.`),

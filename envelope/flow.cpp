@@ -1,0 +1,335 @@
+#include "envelope/flow.h"
+
+#include <algorithm>
+#include <charconv>
+
+#include "base/utf8.h"
+#include "envelope/cursor.h"
+#include "envelope/packer.h"
+
+namespace jetway::envelope {
+
+namespace {
+
+constexpr std::array<std::uint8_t, 3> tag_key = {0xa1, '~', 0xc4};  // and the type of its value
+constexpr std::size_t tag_fields_size = 13;
+constexpr std::string_view answer_link_key = "jetway:answers";
+constexpr std::size_t flow_name_digits = 16;
+constexpr std::size_t fate_code_bytes_max = 128;
+constexpr std::size_t fate_message_bytes_max = 400;
+constexpr std::uint64_t fate_number_max = std::uint64_t{1} << 53U;
+
+enum ReceiptMark : std::uint8_t {
+    awaited = 1,
+    in_doubt = 2,
+    restored = 4,
+    unknown = 8,
+    bounce = 16
+};
+enum ProgressMark : std::uint8_t { shared = 1, hairpins = 2, messages = 4 };
+
+std::size_t write_map_header(std::uint8_t* at, std::uint32_t entries) {
+    if (entries < 16) {
+        *at = static_cast<std::uint8_t>(0x80U | entries);
+        return 1;
+    }
+    *at = 0xdf;
+    base::write_be(at + 1, entries);
+    return 5;
+}
+
+bool read_flow_number(Cursor& cursor, FlowNumber& to) {
+    std::uint64_t value = 0;
+    const bool is_read = cursor.read_unsigned(value) && value < UINT32_MAX;
+    to = static_cast<FlowNumber>(value);
+    return is_read;
+}
+
+bool read_part(Cursor& cursor, FlowPart& to) {
+    std::string_view name;
+    const std::optional<FlowPart> part =
+        cursor.read_text(name) ? FlowPart::parse(name) : std::nullopt;
+    to = part.value_or(to);
+    return part.has_value();
+}
+
+// Later releases may add elements to an array.
+bool skip_values(Cursor& cursor, std::uint32_t count) {
+    while (count > 0 && cursor.skip()) {
+        --count;
+    }
+    return count == 0;
+}
+
+bool read_optional_error(Cursor& cursor, std::shared_ptr<const ErrorFields>& to) {
+    base::ByteView raw;
+    if (cursor.type() != Cursor::Type::map) {
+        return cursor.read_nil();
+    }
+    if (!cursor.read_raw(raw)) {
+        return false;
+    }
+    ErrorFields error = read_error(raw);
+    for (std::string* text : {&error.code, &error.at, &error.destination}) {
+        text->resize(base::utf8_prefix(*text, fate_code_bytes_max).size());
+    }
+    error.message.resize(base::utf8_prefix(error.message, fate_message_bytes_max).size());
+    to = std::make_shared<const ErrorFields>(std::move(error));
+    return true;
+}
+
+void append_optional_error(base::Bytes& to, const ErrorFields* error) {
+    if (error != nullptr) {
+        append_error(to, *error);
+    } else {
+        Packer(to).nil();
+    }
+}
+
+bool read_fate(Cursor& cursor, Fate& fate) {
+    std::uint32_t size = 0;
+    std::uint64_t kind = 0;
+    if (!cursor.read_array(size) || size < 4 || !cursor.read_unsigned(fate.first) ||
+        !cursor.read_unsigned(fate.count) || !cursor.read_unsigned(kind) ||
+        kind > static_cast<std::uint64_t>(Fate::Kind::doubted) ||
+        !read_optional_error(cursor, fate.error)) {
+        return false;
+    }
+    fate.kind = static_cast<Fate::Kind>(kind);
+    return fate.first > 0 && fate.count > 0 && std::max(fate.first, fate.count) < fate_number_max &&
+           (fate.error != nullptr || !fate.has_error()) && skip_values(cursor, size - 4);
+}
+
+// It allocates only for the elements that are there, whatever the header claims.
+template <typename Element, typename Read>
+bool read_elements(Cursor& cursor, std::vector<Element>& list, const Read& read) {
+    std::uint32_t count = 0;
+    if (!cursor.read_array(count)) {
+        return false;
+    }
+    while (count > 0 && read(cursor, list.emplace_back())) {
+        --count;
+    }
+    return count == 0;
+}
+
+bool read_progress_of_flow(Cursor& cursor, Progress::Flow& flow) {
+    std::uint32_t size = 0;
+    std::uint64_t marks = 0;
+    if (!cursor.read_array(size) || size < 6 || !read_part(cursor, flow.part) ||
+        !read_flow_number(cursor, flow.received) || !read_flow_number(cursor, flow.begun) ||
+        !read_elements(cursor, flow.running, read_flow_number) ||
+        !read_elements(cursor, flow.fates, read_fate) || !cursor.read_unsigned(marks)) {
+        return false;
+    }
+    std::ranges::sort(flow.running);
+    flow.is_shared = (marks & shared) != 0;
+    flow.has_hairpins = (marks & hairpins) != 0;
+    flow.has_messages = (marks & messages) != 0;
+    return flow.begun <= flow.received && skip_values(cursor, size - 6);
+}
+
+}  // namespace
+
+std::optional<TaggedBody> read_flow_tag(base::ByteView body) {
+    Cursor outer(body);
+    std::uint32_t entries = 0;
+    if (!outer.read_map(entries)) {
+        return std::nullopt;
+    }
+    const base::ByteView rest = outer.rest();
+    constexpr std::size_t fields_at = tag_key.size() + 1;
+    if (rest.size() <= fields_at + tag_fields_size || rest[0] != tag_key[0] ||
+        rest[1] != tag_key[1] || rest[2] != tag_key[2]) {
+        return std::nullopt;
+    }
+    const base::ByteView untagged = rest.subspan(fields_at + tag_fields_size);
+    // Relays check the whole map, and the last router delivers this one. Both must have the same keys.
+    Cursor inner(untagged);
+    std::uint32_t inner_entries = 0;
+    if (!inner.read_map(inner_entries) || entries == 0 || inner_entries != entries - 1 ||
+        rest[3] != tag_fields_size + inner.offset()) {
+        return std::nullopt;
+    }
+    const std::uint8_t* fields = &rest[fields_at];
+    return TaggedBody{{.flow = base::read_be<FlowId>(fields),
+                       .number = base::read_be<FlowNumber>(fields + 8),
+                       .round = static_cast<std::uint8_t>(fields[12] % FlowTag::rounds),
+                       .is_duplicate = fields[12] >= FlowTag::rounds},
+                      untagged};
+}
+
+FlowPrefix::FlowPrefix(const FlowTag& tag, base::ByteView head) {
+    Cursor inner(head);
+    std::uint32_t entries = 0;
+    inner.read_map(entries);
+    std::uint8_t* at = bytes_.data() + write_map_header(bytes_.data(), entries + 1);
+    at = std::ranges::copy(tag_key, at).out;
+    *at++ = static_cast<std::uint8_t>(tag_fields_size + inner.offset());
+    base::write_be(at, tag.flow);
+    base::write_be(at + 8, tag.number);
+    at[12] = static_cast<std::uint8_t>(tag.round + (tag.is_duplicate ? FlowTag::rounds : 0));
+    size_ = static_cast<std::size_t>(at - bytes_.data()) + tag_fields_size;
+}
+
+bool Fate::extend(const Fate& next) {
+    const bool follows = next.first == end() && next.kind == kind &&
+                         (error == next.error ||
+                          (error != nullptr && next.error != nullptr && *error == *next.error));
+    count += follows ? next.count : 0;
+    return follows;
+}
+
+void append_fates(base::Bytes& to, std::span<const Fate> fates) {
+    Packer(to).array(fates.size());
+    for (const Fate& fate : fates) {
+        Packer(to)
+            .array(4)
+            .number(fate.first)
+            .number(fate.count)
+            .number(static_cast<std::uint64_t>(fate.kind));
+        append_optional_error(to, fate.error.get());
+    }
+}
+
+std::size_t packed_size(const Fate& fate) {
+    const ErrorFields* error = fate.error.get();
+    return error == nullptr ? 16
+                            : 64 + error->code.size() + error->message.size() + error->at.size() +
+                                  error->destination.size();
+}
+
+void append_receipt(base::Bytes& to, const Receipt& receipt) {
+    const auto mark = [](bool is_set, ReceiptMark bit) { return is_set ? unsigned{bit} : 0U; };
+    Packer packer(to);
+    packer.array(6).number(receipt.flow).number(receipt.received);
+    receipt.gap ? packer.number(*receipt.gap) : packer.nil();
+    append_optional_error(to, receipt.closed.get());
+    packer.number(mark(receipt.is_awaited, awaited) | mark(receipt.is_in_doubt, in_doubt) |
+                  mark(receipt.is_restored, restored) | mark(receipt.is_unknown, unknown) |
+                  mark(receipt.is_bounce, bounce));
+    append_fates(to, receipt.fates);
+}
+
+std::optional<Receipt> read_receipt(base::ByteView data) {
+    Cursor cursor(data);
+    Receipt receipt;
+    std::uint32_t size = 0;
+    std::uint64_t gap = 0;
+    std::uint64_t marks = 0;
+    if (!cursor.read_array(size) || size < 6 || !cursor.read_unsigned(receipt.flow) ||
+        !read_flow_number(cursor, receipt.received)) {
+        return std::nullopt;
+    }
+    if (!cursor.read_nil()) {
+        if (!cursor.read_unsigned(gap) || gap >= FlowTag::rounds) {
+            return std::nullopt;
+        }
+        receipt.gap = static_cast<std::uint8_t>(gap);
+    }
+    if (!read_optional_error(cursor, receipt.closed) || !cursor.read_unsigned(marks) ||
+        !read_elements(cursor, receipt.fates, read_fate)) {
+        return std::nullopt;
+    }
+    receipt.is_awaited = (marks & awaited) != 0;
+    receipt.is_in_doubt = (marks & in_doubt) != 0;
+    receipt.is_restored = (marks & restored) != 0;
+    receipt.is_unknown = (marks & unknown) != 0;
+    receipt.is_bounce = (marks & bounce) != 0;
+    return receipt;
+}
+
+void append_probe(base::Bytes& to, const Probe& probe) {
+    Packer(to).array(3).number(probe.settled).number(probe.skipped).boolean(probe.wants_history);
+}
+
+std::optional<Probe> read_probe(base::ByteView data) {
+    Cursor cursor(data);
+    Probe probe;
+    std::uint32_t size = 0;
+    return cursor.read_array(size) && size >= 3 && read_flow_number(cursor, probe.settled) &&
+                   read_flow_number(cursor, probe.skipped) &&
+                   cursor.read_boolean(probe.wants_history)
+               ? std::optional(probe)
+               : std::nullopt;
+}
+
+std::string FlowPart::name() const {
+    std::string text(flow_name_digits, '0');
+    for (std::size_t digit = 0; digit < flow_name_digits; ++digit) {
+        text[flow_name_digits - 1 - digit] = "0123456789abcdef"[(flow >> (4 * digit)) & 0xfU];
+    }
+    return part == 0 ? text : text + std::to_string(part);
+}
+
+std::optional<FlowPart> FlowPart::parse(std::string_view name) {
+    const auto read = [](std::string_view digits, auto& to, int base) {
+        const auto [stop, error] =
+            std::from_chars(digits.data(), digits.data() + digits.size(), to, base);
+        return error == std::errc() && stop == digits.data() + digits.size();
+    };
+    FlowPart part;
+    return name.size() >= flow_name_digits &&
+                   read(name.substr(0, flow_name_digits), part.flow, 16) &&
+                   (name.size() == flow_name_digits ||
+                    read(name.substr(flow_name_digits), part.part, 10))
+               ? std::optional(part)
+               : std::nullopt;
+}
+
+void append_flow_start(base::Bytes& to, const FlowPart& part, FlowNumber number, bool is_shared) {
+    Packer(to).array(3).text(part.name()).number(number).boolean(is_shared);
+}
+
+std::optional<Progress> read_progress(base::ByteView body) {
+    Cursor cursor(body);
+    Progress progress;
+    std::uint32_t keys = 0;
+    bool is_read = cursor.read_map(keys);
+    for (std::string_view key; is_read && keys > 0; --keys) {
+        is_read = cursor.read_text(key) &&
+                  (cursor.read_nil() ||
+                   (key == "flows"   ? read_elements(cursor, progress.flows, read_progress_of_flow)
+                    : key == "ahead" ? cursor.read_unsigned(progress.ahead.emplace())
+                    : key == "read"  ? cursor.read_unsigned(progress.reports_read)
+                    : key == "whole" ? cursor.read_boolean(progress.is_whole)
+                    : key == "closing" ? cursor.read_boolean(progress.is_closing)
+                                       : cursor.skip()));
+    }
+    return is_read ? std::optional(std::move(progress)) : std::nullopt;
+}
+
+std::optional<AnswerLink> find_answer_link(base::ByteView body) {
+    Cursor cursor(body);
+    std::uint32_t keys = 0;
+    std::string_view key;
+    for (cursor.read_map(keys); keys > 0; --keys) {
+        const std::size_t begin = cursor.offset();
+        if (!cursor.read_text(key) || key == "data") {
+            break;
+        }
+        Cursor value = cursor;
+        AnswerLink link;
+        std::uint32_t size = 0;
+        if (cursor.skip() && key == answer_link_key && value.read_array(size) && size >= 2 &&
+            read_part(value, link.part) && read_flow_number(value, link.number)) {
+            link.entry = body.subspan(begin, cursor.offset() - begin);
+            return link;
+        }
+    }
+    return std::nullopt;
+}
+
+base::Bytes without_answer_link(base::ByteView body, const EnvelopeView& view,
+                                const AnswerLink& link) {
+    const auto begin = static_cast<std::size_t>(link.entry.data() - body.data());
+    base::Bytes shorter;
+    shorter.reserve(body.size());
+    Packer(shorter)
+        .map(view.entries - 1)
+        .raw(body.subspan(view.first_entry, begin - view.first_entry))
+        .raw(body.subspan(begin + link.entry.size()));
+    return shorter;
+}
+
+}  // namespace jetway::envelope

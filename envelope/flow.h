@@ -1,0 +1,167 @@
+// The wire forms with which messages are settled from end to end (docs/protocol.md, "Flows").
+//
+//   sender ◄─ SETTLED ── first router ── tag, probe ─► last router ── FLOW ─────► receiver
+//                                     ◄──── receipt ──             ◄─ PROGRESS ──
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "envelope/envelope.h"
+
+namespace jetway::envelope {
+
+// Its low 16 bits are those of the incarnation of the router to which it was opened.
+using FlowId = std::uint64_t;
+using FlowNumber = std::uint32_t;  // from 1
+
+// The first key of an envelope in a flow. Its value ends with the map header of the envelope, so the
+// envelope without the tag is the end of the tagged one.
+struct FlowTag {
+    static constexpr std::uint8_t rounds = 128;
+    static constexpr std::size_t size_max = 24;  // by which it makes an envelope longer
+
+    FlowId flow = 0;
+    FlowNumber number = 0;
+    std::uint8_t round = 0;     // counts the times that the first router has gone back
+    bool is_duplicate = false;  // another flow has carried it, and a handler may have got it
+};
+
+// Writes the number into a tagged envelope, or into its beginning.
+inline void set_flow_number(std::uint8_t* tagged, FlowNumber number) {
+    base::write_be(tagged + (tagged[0] < 0xde ? 1 : tagged[0] == 0xde ? 3 : 5) + 12, number);
+}
+
+struct TaggedBody {
+    FlowTag tag;
+    base::ByteView body;  // without the tag
+};
+
+std::optional<TaggedBody> read_flow_tag(base::ByteView body);
+
+// False for nearly all envelopes without a tag, at the cost of one comparison.
+inline bool may_have_flow_tag(base::ByteView body) {
+    return body.size() > 4 && (body[1] == 0xa1 || body[0] >= 0xde);
+}
+inline bool has_flow_tag(base::ByteView body) {
+    return may_have_flow_tag(body) && read_flow_tag(body).has_value();
+}
+
+// The bytes that go before an envelope which begins with `head`. That has at least the map header.
+class FlowPrefix {
+public:
+    FlowPrefix(const FlowTag& tag, base::ByteView head);
+    base::ByteView bytes() const { return {bytes_.data(), size_}; }
+
+private:
+    std::array<std::uint8_t, FlowTag::size_max> bytes_{};
+    std::size_t size_ = 0;
+};
+
+// What has become of some consecutive messages.
+struct Fate {
+    enum class Kind : std::uint8_t {
+        handled,
+        raised,    // by their handler: only a sender that waits for them hears of that
+        failed,    // their sender gets the error
+        refused,   // by a router: the receiver of a hairpin's answer gets the error, too
+        released,  // no handler has begun them, so they can go to another instance
+        doubted,   // the same, but a handler may have begun them
+    };
+
+    std::uint64_t first = 0;
+    std::uint64_t count = 1;
+    Kind kind = Kind::handled;
+    std::shared_ptr<const ErrorFields> error{};  // never null if has_error()
+
+    std::uint64_t end() const { return first + count; }
+    bool has_error() const { return kind >= Kind::raised && kind <= Kind::refused; }
+    // Other news can wait for more of its kind.
+    bool is_urgent() const { return has_error() || count >= 64; }
+    // Takes over the messages of `next` if they follow these, and have the same fate.
+    bool extend(const Fate& next);
+};
+
+void append_fates(base::Bytes& to, std::span<const Fate> fates);
+// About how many bytes append_fates() writes for it.
+std::size_t packed_size(const Fate& fate);
+
+// The last router tells the first one how far a flow has got.
+struct Receipt {
+    FlowId flow = 0;
+    FlowNumber received = 0;
+    std::optional<std::uint8_t> gap{};  // the round of a message that came too early
+    // If it is set, no message after `received` will ever be delivered.
+    std::shared_ptr<const ErrorFields> closed{};
+    bool is_awaited = false;   // the service will probably be back
+    bool is_in_doubt = false;  // an instance has vanished, and may still continue its session
+    bool is_restored = false;  // by a program, after its router was killed
+    bool is_unknown = false;   // the router before this one has taken the flow with it
+    bool is_bounce = false;    // a router on the way refuses the messages in `fates`
+    std::vector<Fate> fates{};
+};
+
+void append_receipt(base::Bytes& to, const Receipt& receipt);
+std::optional<Receipt> read_receipt(base::ByteView data);
+
+// The data of a probe, which asks for a receipt.
+struct Probe {
+    FlowNumber settled = 0;      // the first router knows the fate of all messages up to this one
+    FlowNumber skipped = 0;      // so many messages will never come, from the probe's number on
+    bool wants_history = false;  // a receipt may have been lost
+};
+
+void append_probe(base::Bytes& to, const Probe& probe);
+std::optional<Probe> read_probe(base::ByteView data);
+
+// A program knows a flow by this name. If a flow leads to several of its services, each has a part.
+struct FlowPart {
+    FlowId flow = 0;
+    std::uint32_t part = 0;
+
+    std::string name() const;
+    static std::optional<FlowPart> parse(std::string_view name);
+};
+
+// The body of FLOW. With `is_shared`, other programs have got messages of the flow, too.
+void append_flow_start(base::Bytes& to, const FlowPart& part, FlowNumber number, bool is_shared);
+
+// The body of PROGRESS.
+struct Progress {
+    struct Flow {
+        FlowPart part;
+        FlowNumber received = 0;
+        FlowNumber begun = 0;
+        std::vector<FlowNumber> running;
+        std::vector<Fate> fates;  // all other messages up to `begun` are handled
+        bool is_shared = false;
+        bool has_hairpins = false;
+        bool has_messages = false;
+    };
+
+    std::vector<Flow> flows;
+    std::optional<std::uint64_t> ahead;  // messages that it may begin before its next PROGRESS
+    std::uint64_t reports_read = 0;      // SETTLED frames, on this connection
+    bool is_whole = false;               // it lists all flows, and not only those that have changed
+    bool is_closing = false;
+};
+
+std::optional<Progress> read_progress(base::ByteView body);
+
+// A hairpin's answer names the message that it answers.
+struct AnswerLink {
+    FlowPart part;
+    FlowNumber number = 0;
+    base::ByteView entry;  // the key and its value, in the body
+};
+
+// read_envelope() must have accepted `body`.
+std::optional<AnswerLink> find_answer_link(base::ByteView body);
+base::Bytes without_answer_link(base::ByteView body, const EnvelopeView& view,
+                                const AnswerLink& link);
+
+}  // namespace jetway::envelope

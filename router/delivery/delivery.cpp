@@ -1,0 +1,338 @@
+#include "router/delivery/delivery.h"
+
+#include "envelope/notice.h"
+#include "router/connections/client_sessions.h"
+#include "router/forwarding/refuser.h"
+
+namespace jetway::router {
+
+using envelope::Fate;
+
+namespace {
+
+// Another try could pass, so the first router repeats the message.
+bool is_passing(Refusal refusal) {
+    using enum Refusal;
+    return refusal == no_route || refusal == no_instance || refusal == overloaded ||
+           refusal == link_lost || refusal == timeout;
+}
+
+}  // namespace
+
+std::uint64_t StoredDelivery::unreceived() const {
+    std::uint64_t count = 0;
+    for (const StoredLane& lane : lanes) {
+        count += lane.parked.size();
+        for (const StoredLane::Flow& flow : lane.flows) {
+            count += static_cast<std::uint64_t>(std::ranges::count_if(
+                flow.messages, [&](const auto& one) { return one.number > flow.received; }));
+        }
+    }
+    return count;
+}
+
+Delivery::Delivery(const Options& options, ConnectionTable& connections, const RouteTable& table,
+                   const Availability& availability, Counters& counters, Discards& discards,
+                   DeliveryOutlet& outlet)
+    : options_(options),
+      connections_(connections),
+      availability_(availability),
+      counters_(counters),
+      discards_(discards),
+      outlet_(outlet),
+      lanes_(options, table, availability, counters, outlet),
+      outflows_(options, table, availability, counters, lanes_, outlet, *this),
+      inflows_(options, connections, table, std::bind_front(&Delivery::send_receipt, this)) {}
+
+void Delivery::start(std::uint64_t secret, base::Instant now) {
+    outflows_.seed(secret);
+    inflows_.on_started(now);
+}
+
+// --- Fates
+
+// A hairpin has run if its answer fails, whatever the answer's error says.
+void Delivery::settle(const ReportTo& to, Fate fate, base::Instant now) {
+    fate.first = to.number;
+    if (to.kind == ReportTo::Kind::hairpin && fate.has_error()) {
+        envelope::ErrorFields error = *fate.error;
+        error.message =
+            "it has run, but its answer has failed: " + error.code + ": " + error.message;
+        error.code = refusal_code(Refusal::link_lost);
+        error.is_not_run = false;
+        error.has_begun = true;
+        fate.kind = std::min(fate.kind, Fate::Kind::failed);
+        fate.error = std::make_shared<const envelope::ErrorFields>(std::move(error));
+    }
+    if (to.kind == ReportTo::Kind::sender) {
+        reports_.add(to.party, fate, now);
+    } else if (to.is_set()) {
+        inflows_.settle(to.party, fate, now);
+    }
+}
+
+// Error envelopes go where they would go without a flow.
+void Delivery::on_settled(const Outflow& flow, const ReportTo& report_to, const Fate& fate,
+                          const Transit* message, base::Instant now) {
+    settle(report_to, fate, now);
+    if (fate.kind < Fate::Kind::failed) {
+        return;
+    }
+    const Lane& lane = *flow.lane;
+    const bool is_sender_told = report_to.kind == ReportTo::Kind::sender;
+    ++counters_.failed;
+    if (is_sender_told && !reports_.knows(report_to.party)) {
+        outlet_.refuser().record().log().note(refusal_of(fate.error->code), lane.destination,
+                                              lane.source, {}, fate.error->message, now);
+    }
+    if (fate.kind == Fate::Kind::refused && message != nullptr) {
+        outlet_.refuser().send_error(*message, *fate.error, is_sender_told, now);
+    } else if (!is_sender_told && (message == nullptr || message->view.error.empty())) {
+        discards_.notify(lane.source, lane.destination, *fate.error, now);
+    }
+}
+
+void Delivery::on_forgotten(const Outflow& flow) {
+    if (flow.is_local) {
+        inflows_.forget(flow.id);
+    }
+}
+
+std::uint8_t Delivery::on_delivering_here(const Outflow& flow, Connection& client,
+                                          const std::string& service, bool wants_answer,
+                                          base::Instant now) {
+    Inflow& end = inflows_.local_flow(flow.id, flow.lane->source, now);
+    end.next = flow.sent.next();
+    return inflows_.on_delivering(end, client, service, wants_answer, now);
+}
+
+bool Delivery::absorbs(const Transit& transit, Refusal refusal, std::string_view why,
+                       base::Instant now) {
+    const std::optional<envelope::TaggedBody> tagged =
+        transit.origin != Origin::service ? envelope::read_flow_tag(transit.body) : std::nullopt;
+    if (!tagged) {
+        return false;
+    }
+    if (!is_passing(refusal) &&
+        envelope::read_error(transit.view.error).code != envelope::notice::probe) {
+        const envelope::Receipt bounce{
+            .flow = tagged->tag.flow,
+            .is_bounce = true,
+            .fates = {
+                {tagged->tag.number, 1, Fate::Kind::refused,
+                 std::make_shared<const envelope::ErrorFields>(envelope::ErrorFields{
+                     std::string(refusal_code(refusal)), std::string(why), options_.machine,
+                     std::string(transit.view.destination.substr(0, envelope::max_address))})}}};
+        send_notice(transit.view.source, bounce, transit.trust == Trust::tunnel, now);
+    }
+    return true;
+}
+
+Delivery::Told Delivery::on_refused(const Transit& message, Refusal refusal,
+                                    const envelope::ErrorFields& error, base::Instant now) {
+    const ReportTo& to = message.delivery.report_to;
+    if (to.kind == ReportTo::Kind::flow &&
+        (refusal == Refusal::no_instance || refusal == Refusal::no_route)) {
+        const envelope::Address service{envelope::split_address(message.view.destination).service,
+                                        options_.machine};
+        inflows_.refuse_rest(to.party, error, availability_.is_returning(service, now), now);
+        return Told::everybody;
+    }
+    // The farm sends the error of a job itself.
+    const bool gets_envelope = message.job.role != JobRole::none;
+    envelope::ErrorFields told = error;
+    told.is_not_run =
+        error.is_not_run || (to.kind == ReportTo::Kind::flow && !message.is_possible_duplicate());
+    settle(to,
+           {.kind = gets_envelope ? Fate::Kind::raised : Fate::Kind::refused,
+            .error = std::make_shared<const envelope::ErrorFields>(std::move(told))},
+           now);
+    // A whole backlog can fail at once, and these errors wait for their turn.
+    if (to.kind != ReportTo::Kind::sender && message.delivery.was_released &&
+        message.view.id.empty() && message.view.error.empty()) {
+        discards_.notify(message.view.source, message.view.destination, error, now);
+        return Told::everybody;
+    }
+    return to.kind == ReportTo::Kind::flow     ? Told::everybody
+           : to.kind == ReportTo::Kind::sender ? Told::sender
+                                               : Told::nobody;
+}
+
+// A misspelt name gets no such advice.
+void Delivery::suggest_wait(const Transit& call, envelope::ErrorFields& error) const {
+    constexpr std::string_view advice = ". With the option `wait`, calls wait for the service";
+    const std::string_view service = envelope::split_address(call.view.destination).service;
+    if (call.trust == Trust::local && !call.dry() && !call.view.destination.ends_with('*') &&
+        availability_.has_departed(service) && availability_.wait_of(service) == base::Duration{}) {
+        error.message += advice;
+    }
+}
+
+// --- Receipts
+
+void Delivery::send_notice(std::string_view source, const envelope::Receipt& receipt,
+                           bool is_protected, base::Instant now) {
+    const std::string_view machine = envelope::split_address(source).machine;
+    if (!envelope::valid_name(machine)) {
+        return;
+    }
+    const std::string destination = envelope::make_address("router", machine);
+    const envelope::ErrorFields code{std::string(envelope::notice::receipt), {}, {}, {}};
+    base::Bytes data;
+    envelope::append_receipt(data, receipt);
+    envelope::EnvelopeFields fields;
+    fields.destination = destination;
+    fields.error = &code;
+    fields.data = data;
+    outlet_.originate(fields, 0, now, is_protected);
+}
+
+void Delivery::send_receipt(const Inflow& flow, const envelope::Receipt& receipt,
+                            base::Instant now) {
+    if (flow.is_local) {
+        outflows_.on_receipt(receipt, options_.machine, Trust::local, now);
+    } else {
+        send_notice(flow.source, receipt, flow.is_protected, now);
+    }
+}
+
+// A bounce from this router itself comes while Outflows sends, so it waits for the turn.
+void Delivery::on_receipt(const Transit& notice, base::Instant now) {
+    std::optional<envelope::Receipt> receipt = envelope::read_receipt(notice.view.data);
+    if (!receipt) {
+        if (Connection* link = connections_.find(notice.from)) {
+            ++link->terminal.counters().skipped;
+        }
+    } else if (notice.trust == Trust::local) {
+        own_bounces_.push_back(std::move(*receipt));
+    } else {
+        outflows_.on_receipt(*receipt, envelope::split_address(notice.view.source).machine,
+                             notice.trust, now);
+    }
+}
+
+// --- Programs
+
+void Delivery::on_progress(const Connection& client, const envelope::Progress& progress,
+                           base::Instant now) {
+    reports_.on_confirmed(client.client_number, progress.reports_read);
+    inflows_.on_progress(client, progress, now);
+    inflows_.send_local_receipts(now);
+    if (progress.is_closing && !is_stopped_) {
+        lanes_.end_patience(client.address, now);
+        reports_.write(now);
+    }
+}
+
+void Delivery::count_losses(const std::vector<Inflows::Loss>& losses, base::Instant now) {
+    for (const Inflows::Loss& loss : losses) {
+        discards_.count_ended(loss.service, loss.failed, loss.released, now);
+    }
+}
+
+void Delivery::on_ended(const Connection& client, bool has_said_goodbye, base::Instant kept_until,
+                        base::Instant now) {
+    reports_.on_ended(client.client_number, kept_until);
+    if (kept_until != base::Instant::min()) {
+        reports_expire_at_ = std::min(reports_expire_at_, kept_until);
+    }
+    count_losses(inflows_.on_ended(client, has_said_goodbye, now), now);
+    inflows_.send_local_receipts(now);
+}
+
+// --- The turn
+
+// A sender must know that its messages are handled when it hears that their service has ended.
+void Delivery::on_table_changed(base::Instant now) {
+    outflows_.on_table_changed(now);
+    lanes_.hurry(now);
+    inflows_.hurry(now);
+}
+
+void Delivery::turn(base::Instant now) {
+    for (const envelope::Receipt& bounce : std::exchange(own_bounces_, {})) {
+        outflows_.on_receipt(bounce, options_.machine, Trust::local, now);
+    }
+    if (now >= inflows_.next_review()) {
+        count_losses(inflows_.review(now), now);
+    }
+    if (now >= inflows_.next_receipt()) {
+        inflows_.send_receipts(now);
+    }
+    if (now >= outflows_.next_deadline() && !is_stopped_) {
+        outflows_.turn(now);
+    }
+    if (now >= lanes_.next_deadline() && !is_stopped_) {
+        lanes_.turn(now);
+    }
+    if (now >= reports_.next_deadline()) {
+        reports_.write(now);
+    }
+    if (now >= reports_expire_at_) {
+        reports_expire_at_ = reports_.expire(now);
+    }
+    planned_ = next_deadline();
+}
+
+// --- A restart of this router
+
+// Such a sender would hear nothing if no other router followed.
+bool Delivery::has_living_sender(std::string_view source, const KeptMessage& message) const {
+    const std::string_view name = envelope::split_address(source).service;
+    return !message.report_to.is_set() && name.starts_with(envelope::client_prefix) &&
+           connections_.find_client(name) != nullptr;
+}
+
+void Delivery::stop(base::Instant now) {
+    inflows_.send_receipts(now);
+    lanes_.refuse_if(
+        [this](const ParkedMessage& parked) {
+            return has_living_sender(transit_of(parked).view.source, parked.message);
+        },
+        now);
+    is_stopped_ = true;
+}
+
+StoredDelivery Delivery::store(base::Instant now) {
+    for (const envelope::FlowTag& tag : outlet_.take_unacknowledged()) {
+        outflows_.fail_unsent(tag, std::bind_front(&Delivery::has_living_sender, this), now);
+    }
+    inflows_.send_receipts(now);
+    StoredDelivery stored{outflows_.store(now), {}, reports_.store(now), order_};
+    for (const auto& [id, flow] : inflows_.all()) {
+        stored.inflows.push_back(flow);
+    }
+    discards_.flush(now);
+    return stored;
+}
+
+void Delivery::restore(StoredDelivery stored, std::uint64_t incarnation, base::Duration age,
+                       base::Instant now) {
+    if (stored.order == 0 || age >= std::chrono::hours(1)) {
+        return;
+    }
+    order_ = stored.order;
+    const bool is_recent = age < ClientSessions::lifetime;
+    if (is_recent) {
+        reports_expire_at_ = now + ClientSessions::lifetime - age;
+        for (auto& [client, reports] : stored.reports) {
+            reports_.restore(client, std::move(reports), reports_expire_at_);
+        }
+        inflows_.restore(std::move(stored.inflows), incarnation, now);
+    }
+    // Other programs may get the numbers of the former senders.
+    const auto forget_senders = [&](std::vector<StoredLane::Message>& messages) {
+        for (StoredLane::Message& one : messages) {
+            one.kept.report_to = is_recent ? one.kept.report_to : ReportTo{};
+        }
+    };
+    for (StoredLane& lane : stored.lanes) {
+        forget_senders(lane.parked);
+        for (StoredLane::Flow& flow : lane.flows) {
+            forget_senders(flow.messages);
+        }
+    }
+    outflows_.restore(stored.lanes, is_recent, now);
+}
+
+}  // namespace jetway::router

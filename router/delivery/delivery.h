@@ -1,0 +1,136 @@
+// Delivery: settles messages, hairpins and their answers from end to end. A message meets its parts in
+// this order:
+//
+//   first router   Lanes           it may wait behind released messages
+//                  Outflows        it gets a number in a flow, and a copy stays
+//   last router    Inflows         it passes if it is the next one, and its program reports on it
+//   first router   Outflows        a receipt settles it, or it is sent again
+//                  SenderReports   its sender hears of that
+//
+// This class joins them, and passes each fate to whoever waits for it. A message to this machine takes
+// the same steps, without a tag and a link.
+#pragma once
+
+#include "router/delivery/inflows.h"
+#include "router/delivery/outflows.h"
+#include "router/delivery/sender_reports.h"
+#include "router/forwarding/discards.h"
+
+namespace jetway::router {
+
+struct StoredDelivery {
+    std::vector<StoredLane> lanes{};
+    std::vector<Inflow> inflows{};
+    SenderReports::Stored reports{};
+    std::uint64_t order = 0;  // 0 if the router knew no flows
+
+    std::uint64_t unreceived() const;
+};
+
+class Delivery final : private Outflows::Listener {
+public:
+    // All of these must outlive this object.
+    Delivery(const Options& options, ConnectionTable& connections, const RouteTable& table,
+             const Availability& availability, Counters& counters, Discards& discards,
+             DeliveryOutlet& outlet);
+
+    void start(std::uint64_t secret, base::Instant now);
+
+    // True for the envelopes that enter a flow. A request has its timeout, and an event no known receiver.
+    static bool is_message(const envelope::EnvelopeView& view, bool has_report) {
+        const std::string_view to = view.destination;
+        return view.timeout_at == 0 && view.stream.empty() && !to.ends_with('*') &&
+               (has_report || view.id.empty() || view.is_answer() ||
+                (!view.reply_to.empty() && view.reply_to != view.source)) &&
+               !envelope::reserved_name(envelope::split_address(to).service);
+    }
+    static bool wants_answer(const envelope::EnvelopeView& view) {
+        return !view.is_answer() && !(view.id.empty() && view.reply_to.empty()) &&
+               envelope::split_address(view.reply_to).service != "echo";
+    }
+    // Who waits for the envelope that this client sends now. It must be counted already.
+    static ReportTo sender_of(const Connection& client, std::uint8_t flags, std::uint64_t count) {
+        const ClientFlows& flows = client.forwarding.flows;
+        return flows.is_on && (flags & envelope::flag::settles) != 0
+                   ? ReportTo{client.client_number, flows.earlier + count, ReportTo::Kind::sender}
+                   : ReportTo{};
+    }
+    std::uint64_t next_order() { return ++order_; }
+
+    // See Inflows::on_delivering(). The flow must have the copy already.
+    std::uint8_t on_delivering_here(const Outflow& flow, Connection& client,
+                                    const std::string& service, bool wants_answer,
+                                    base::Instant now);
+    void settle(const ReportTo& to, envelope::Fate fate, base::Instant now);
+    // For Refuser: true if a flow will repair the loss, or has been told of it.
+    bool absorbs(const Transit& transit, Refusal refusal, std::string_view why, base::Instant now);
+    // The same for a message before it enters a flow, or after it has left one. Returns who needs no
+    // error envelope.
+    enum class Told : std::uint8_t { nobody, sender, everybody };
+    Told on_refused(const Transit& message, Refusal refusal, const envelope::ErrorFields& error,
+                    base::Instant now);
+    void suggest_wait(const Transit& call, envelope::ErrorFields& error) const;
+    void on_receipt(const Transit& notice, base::Instant now);
+
+    bool on_connected(const Connection& client) { return reports_.on_connected(client); }
+    void on_progress(const Connection& client, const envelope::Progress& progress,
+                     base::Instant now);
+    // Its session can be continued until `kept_until`.
+    void on_ended(const Connection& client, bool has_said_goodbye, base::Instant kept_until,
+                  base::Instant now);
+
+    void on_table_changed(base::Instant now);
+    void turn(base::Instant now);
+    base::Instant next_deadline() const {
+        return std::min({is_stopped_ ? base::never : lanes_.next_deadline(),
+                         is_stopped_ ? base::never : outflows_.next_deadline(),
+                         inflows_.next_receipt(), inflows_.next_review(), reports_.next_deadline(),
+                         reports_expire_at_, own_bounces_.empty() ? base::never : base::Instant{}});
+    }
+    // True if nothing has become due earlier than the last turn has said.
+    bool is_idle() const { return next_deadline() >= planned_; }
+    bool has_messages_under_way() const {
+        return !is_stopped_ && (lanes_.waiting() > 0 || outflows_.has_messages_under_way());
+    }
+
+    // This router stops. The next one goes on with the messages, unless their senders can't wait for it.
+    void stop(base::Instant now);
+    void write_reports(base::Instant now) { reports_.write(now); }
+    StoredDelivery store(base::Instant now);
+    void restore(StoredDelivery stored, std::uint64_t incarnation, base::Duration age,
+                 base::Instant now);
+
+    Lanes& lanes() { return lanes_; }
+    const Lanes& lanes() const { return lanes_; }
+    Outflows& outflows() { return outflows_; }
+    const Outflows& outflows() const { return outflows_; }
+    Inflows& inflows() { return inflows_; }
+
+private:
+    void on_settled(const Outflow& flow, const ReportTo& report_to, const envelope::Fate& fate,
+                    const Transit* message, base::Instant now) override;
+    void on_forgotten(const Outflow& flow) override;
+    void send_receipt(const Inflow& flow, const envelope::Receipt& receipt, base::Instant now);
+    void send_notice(std::string_view source, const envelope::Receipt& receipt, bool is_protected,
+                     base::Instant now);
+    void count_losses(const std::vector<Inflows::Loss>& losses, base::Instant now);
+    bool has_living_sender(std::string_view source, const KeptMessage& message) const;
+
+    const Options& options_;
+    ConnectionTable& connections_;
+    const Availability& availability_;
+    Counters& counters_;
+    Discards& discards_;
+    DeliveryOutlet& outlet_;
+    Lanes lanes_;
+    Outflows outflows_;
+    Inflows inflows_;
+    SenderReports reports_{connections_};
+    std::vector<envelope::Receipt> own_bounces_;
+    std::uint64_t order_ = 1;
+    base::Instant planned_ = base::never;
+    base::Instant reports_expire_at_ = base::never;
+    bool is_stopped_ = false;
+};
+
+}  // namespace jetway::router

@@ -1,0 +1,34 @@
+// DeliveryOutlet: what flows need of the forwarding. Forwarder implements it.
+#pragma once
+
+#include "envelope/flow.h"
+#include "router/forwarding/decision.h"
+#include "router/forwarding/transit.h"
+
+namespace jetway::router {
+
+class Refuser;
+
+class DeliveryOutlet {
+public:
+    virtual ~DeliveryOutlet() = default;
+
+    // Where a parsed message would go now. It changes nothing but the message.
+    virtual Decision choose(Transit& message, const MachineEntry* avoided, base::Instant now) = 0;
+    // Carries that decision out.
+    virtual void send_as(Transit& message, const Decision& decision, base::Instant now) = 0;
+    // False while a backlog should not follow the decision, because its queue is long.
+    virtual bool has_room(const Transit& message, const Decision& decision) const = 0;
+    // Sends an envelope with a flow's tag to the machine of its pin.
+    virtual void send_tagged(Transit& envelope, base::Instant now) = 0;
+    // Removes envelopes that wait for a route or for a held destination.
+    virtual std::deque<WaitingQueue::Entry> take_queued(const WaitingQueue::Filter& is_wanted) = 0;
+    // For a router that stops: removes its own messages from the links that haven't acknowledged them.
+    virtual std::vector<envelope::FlowTag> take_unacknowledged() = 0;
+    virtual void originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now,
+                           bool is_protected) = 0;
+    virtual FlowControl& flow() = 0;
+    virtual Refuser& refuser() = 0;
+};
+
+}  // namespace jetway::router

@@ -1,0 +1,347 @@
+#include "router/delivery/lanes.h"
+
+#include <algorithm>
+
+#include "router/forwarding/refuser.h"
+
+namespace jetway::router {
+
+namespace {
+
+// A backlog goes on in slices, so that a HOLD can come back in between.
+constexpr std::size_t lane_slice_bytes = std::size_t{256} << 10U;
+constexpr base::Duration lane_slice_interval = std::chrono::milliseconds(5);
+constexpr base::Duration lane_review_interval = std::chrono::milliseconds(100);
+constexpr base::Duration backlog_wait_max = std::chrono::minutes(1);
+constexpr std::size_t parked_overhead = 96;
+
+std::size_t cost_of_parked(const ParkedMessage& parked) {
+    return parked_overhead + parked.body.size();
+}
+
+ParkedMessage parked_from(const Transit& message, std::shared_ptr<base::Bytes> body) {
+    const base::ByteView view = *body;
+    return {.message = {message.delivery.order, message.delivery.report_to,
+                        static_cast<std::uint8_t>(message.flags & ~envelope::flag::reroutable),
+                        message.hops},
+            .owner = std::move(body),
+            .body = view,
+            .from = message.from,
+            .since = message.arrived,
+            .was_released = message.delivery.was_released,
+            .is_protected = message.is_protected};
+}
+
+bool is_blocked_at(const Lane& lane, const MachineEntry& machine) {
+    // An instance that has had none of its messages may be the successor of the one in doubt.
+    const bool is_in_use = std::ranges::any_of(lane.flows, [&](const Outflow* flow) {
+        return !flow->is_closed && flow->machine == machine.name;
+    });
+    return std::ranges::any_of(lane.flows, [&](const Outflow* flow) {
+        return flow->blocks() &&
+               (flow->machine == machine.name || (flow->is_in_doubt && !is_in_use));
+    });
+}
+
+bool leads_to_instance(const Decision& decision) {
+    return decision.outcome == Decision::Outcome::delivered ||
+           decision.outcome == Decision::Outcome::forwarded;
+}
+
+}  // namespace
+
+Transit transit_of(const ParkedMessage& parked) {
+    Transit transit;
+    transit.from = parked.from;
+    transit.flags = parked.message.flags;
+    transit.hops = parked.message.hops;
+    transit.body = parked.body;
+    transit.owner = &parked.owner;
+    transit.arrived = parked.since;
+    transit.is_protected = parked.is_protected;
+    transit.flow.has_had_room = true;
+    transit.delivery = {parked.message.order, parked.message.report_to, parked.was_released};
+    transit.parse();
+    return transit;
+}
+
+Lane* Lanes::look_up(std::string_view source, std::string_view destination) {
+    const auto found = lanes_.find({source, destination});
+    return found != lanes_.end() ? latest_ = found->second.get() : nullptr;
+}
+
+Lane& Lanes::find_or_add(std::string_view source, std::string_view destination) {
+    if (Lane* known = find(source, destination)) {
+        return *known;
+    }
+    auto lane = std::make_unique<Lane>(Lane{std::string(source), std::string(destination)});
+    const Key key{lane->source, lane->destination};
+    return *(lanes_[key] = std::move(lane));
+}
+
+void Lanes::erase_if_unused(Lane& lane) {
+    if (lane.flows.empty() && !is_stopped(lane)) {
+        latest_ = nullptr;
+        lanes_.erase(lanes_.find({lane.source, lane.destination}));
+    }
+}
+
+// --- Messages come
+
+void Lanes::insert(Lane& lane, std::vector<ParkedMessage> messages) {
+    const auto is_earlier = [](const ParkedMessage& one, const ParkedMessage& other) {
+        return one.message.order < other.message.order;
+    };
+    for (const ParkedMessage& one : messages) {
+        lane.parked_bytes += cost_of_parked(one);
+        bytes_ += cost_of_parked(one);
+        ++waiting_;
+    }
+    std::ranges::sort(messages, is_earlier);
+    const bool are_newest =
+        messages.empty() || lane.parked.empty() || is_earlier(lane.parked.back(), messages.front());
+    const auto older = static_cast<std::ptrdiff_t>(lane.parked.size());
+    std::ranges::move(messages, std::back_inserter(lane.parked));
+    if (!are_newest) {
+        std::ranges::inplace_merge(lane.parked, lane.parked.begin() + older, is_earlier);
+    }
+}
+
+void Lanes::stop(Lane& lane, base::Instant now) {
+    stopped_[{lane.source, lane.destination}] = &lane;
+    due_ = now;
+    const auto is_of_lane = [&lane](const WaitingQueue::Entry& entry) {
+        if (entry.transit.delivery.order == 0) {
+            return false;
+        }
+        const envelope::EnvelopeView view = entry.view();
+        return view.source == lane.source && view.destination == lane.destination;
+    };
+    std::vector<ParkedMessage> queued;
+    for (WaitingQueue::Entry& entry : outlet_.take_queued(is_of_lane)) {
+        queued.push_back(parked_from(entry.transit, std::move(entry.body)));
+    }
+    insert(lane, std::move(queued));
+}
+
+void Lanes::put_back(Lane& lane, std::vector<ParkedMessage> messages, base::Instant now) {
+    counters_.returned += messages.size();
+    stop(lane, now);
+    insert(lane, std::move(messages));
+}
+
+void Lanes::park(Lane& lane, Transit& message, base::Instant now) {
+    if (!message.flow.has_had_room && bytes_ + message.body.size() > 2 * options_.terminal.held) {
+        return outlet_.refuser().refuse(message, Refusal::overloaded,
+                                        "too many messages wait for an instance", now);
+    }
+    std::vector<ParkedMessage> one;
+    one.push_back(parked_from(
+        message, std::make_shared<base::Bytes>(message.body.begin(), message.body.end())));
+    insert(lane, std::move(one));
+    if (lane.parked_bytes > options_.terminal.queue) {
+        outlet_.flow().hold_for(lane.hold, message, now);
+    }
+}
+
+bool Lanes::park_behind(Transit& message, base::Instant now) {
+    Lane* lane = find(message.view.source, message.view.destination);
+    if (lane == nullptr || lane == draining_ || !is_stopped(*lane)) {
+        return false;
+    }
+    due_ = lane->parked.empty() ? now : due_;
+    park(*lane, message, now);
+    return true;
+}
+
+bool Lanes::park_for_successor(Transit& message, base::Instant now) {
+    Lane* lane = find(message.view.source, message.view.destination);
+    // A hairpin was under way before its answer, so it's enough that earlier answers went there.
+    const bool is_answer = message.delivery.report_to.kind == ReportTo::Kind::hairpin;
+    const auto awaits = [is_answer](const Outflow* flow) {
+        return flow->had_instance && (is_answer || !flow->sent.empty());
+    };
+    if (lane == nullptr || lane == draining_ ||
+        !(is_stopped(*lane) ||
+          (now < lane->patient_until && std::ranges::any_of(lane->flows, awaits)))) {
+        return false;
+    }
+    if (!is_stopped(*lane)) {
+        lane->patient_until = std::min(lane->patient_until, now + Availability::worker_timeout);
+        stop(*lane, now);
+    }
+    park(*lane, message, now);
+    return true;
+}
+
+// --- Messages go
+
+ParkedMessage Lanes::take_first(Lane& lane) {
+    ParkedMessage first = std::move(lane.parked.front());
+    lane.parked.pop_front();
+    lane.parked_bytes -= cost_of_parked(first);
+    bytes_ -= cost_of_parked(first);
+    --waiting_;
+    return first;
+}
+
+// A machine that is named is tried whatever the table says, but not again and again with a backlog.
+bool Lanes::is_closed_to(const Lane& lane, const Transit& message, const MachineEntry& machine,
+                         base::Instant now) const {
+    const bool is_patient = lane.patient_until != base::never && now < lane.patient_until;
+    if (machine.name != lane.closed_by || !(is_patient || message.delivery.was_released)) {
+        return false;
+    }
+    const ServiceEntry* service = table_.service(envelope::split_address(lane.destination).service);
+    return now < lane.retry_at || service == nullptr ||
+           std::ranges::none_of(service->offers, [&](const Offer& offer) {
+               return offer.up() && &table_.machine_at(offer.machine) == &machine;
+           });
+}
+
+Lanes::Step Lanes::await_instance(Lane& lane, Transit& message, const Decision& decision,
+                                  base::Instant now) {
+    lane.lacks_instance = true;
+    const bool is_awaited =
+        !availability_
+             .of(envelope::split_address(lane.destination), {.since = message.arrived}, now)
+             .is_gone();
+    if ((lane.patient_until != base::never && now < lane.patient_until) ||
+        (is_awaited && leads_to_instance(decision))) {
+        return Step::waits;
+    }
+    const ParkedMessage parked = take_first(lane);
+    Transit last = transit_of(parked);
+    if (parked.was_released && !is_awaited && lane.why_closed != nullptr) {
+        outlet_.refuser().refuse_for(last, *lane.why_closed, now);
+    } else {
+        outlet_.send_as(last, outlet_.choose(last, nullptr, now), now);
+    }
+    return Step::done;
+}
+
+Lanes::Step Lanes::try_first(Lane& lane, base::Instant now) {
+    Transit message = transit_of(lane.parked.front());
+    Decision decision = outlet_.choose(message, nullptr, now);
+    const auto is_usable = [&] {
+        return leads_to_instance(decision) && !is_blocked_at(lane, *decision.machine) &&
+               !is_closed_to(lane, message, *decision.machine, now);
+    };
+    if (leads_to_instance(decision) && !is_usable()) {
+        const Decision first = decision;
+        const bool is_blocked = is_blocked_at(lane, *first.machine);
+        const ServiceEntry* service = table_.service(lane.destination);
+        const bool is_sticky =
+            service != nullptr && service->policy->kind == services::Policy::Kind::sticky;
+        if (first.bound && !(is_blocked && is_sticky)) {
+            decision = outlet_.choose(message, first.machine, now);
+        }
+        if (!is_usable()) {
+            return is_blocked ? Step::waits : await_instance(lane, message, first, now);
+        }
+    } else if (decision.outcome == Decision::Outcome::waits ||
+               decision.outcome == Decision::Outcome::refused) {
+        // Older messages may still come back, and their wait begins only then.
+        const bool has_doubt = std::ranges::any_of(
+            lane.flows, [](const Outflow* flow) { return flow->is_in_doubt && flow->blocks(); });
+        return has_doubt ? Step::waits : await_instance(lane, message, decision, now);
+    }
+    lane.lacks_instance = false;
+    if (leads_to_instance(decision) && !outlet_.has_room(message, decision)) {
+        return Step::waits_for_room;
+    }
+    const ParkedMessage parked = take_first(lane);
+    message.owner = &parked.owner;
+    outlet_.send_as(message, decision, now);
+    return Step::done;
+}
+
+void Lanes::drain(Lane& lane, base::Instant now) {
+    const std::size_t bytes_before = lane.parked_bytes;
+    Step step = Step::done;
+    // An instance that works off its backlog has not ended yet.
+    const auto is_at_work = [this](const Outflow* flow) {
+        const MachineEntry* machine = table_.machine(flow->machine);
+        return flow->sent.first_from(1) <= flow->received && machine != nullptr &&
+               (machine->self || machine->is_sound());
+    };
+    if (!lane.parked.empty() && lane.patient_until != base::never && now < lane.patient_until &&
+        now < lane.parked.front().since + backlog_wait_max &&
+        std::ranges::any_of(lane.flows, is_at_work)) {
+        lane.patient_until = std::max(lane.patient_until, now + Availability::worker_timeout);
+    }
+    draining_ = &lane;
+    while (!lane.parked.empty() && step == Step::done &&
+           lane.parked_bytes + lane_slice_bytes > bytes_before) {
+        step = try_first(lane, now);
+    }
+    draining_ = nullptr;
+    if (lane.hold.is_on() && lane.parked_bytes <= options_.terminal.queue / 2) {
+        outlet_.flow().end_hold(lane.hold, now);
+    } else if (lane.hold.is_on()) {
+        outlet_.flow().renew_hold(lane.hold, now);
+    }
+    if (lane.parked.empty() && std::ranges::none_of(lane.flows, &Outflow::blocks)) {
+        stopped_.erase({lane.source, lane.destination});
+        erase_if_unused(lane);
+    } else {
+        const bool is_flowing = step != Step::waits && !lane.parked.empty();
+        due_ = std::min(due_, now + (is_flowing ? lane_slice_interval : lane_review_interval));
+    }
+}
+
+void Lanes::turn(base::Instant now) {
+    due_ = base::never;
+    for (auto next = stopped_.begin(); next != stopped_.end();) {
+        drain(*next++->second, now);
+    }
+}
+
+void Lanes::end_patience(std::string_view source, base::Instant now) {
+    for (auto next = stopped_.lower_bound({source, {}});
+         next != stopped_.end() && next->first.first == source;) {
+        Lane& lane = *next++->second;
+        // The next router of a machine that restarts has the service again.
+        if (availability_.awaits(envelope::split_address(lane.destination), now)) {
+            continue;
+        }
+        const base::Instant patient_until = lane.patient_until;
+        draining_ = &lane;
+        if (!lane.parked.empty() && try_first(lane, now) == Step::waits && lane.lacks_instance) {
+            lane.patient_until = std::min(patient_until, now);
+            while (!lane.parked.empty() && try_first(lane, now) == Step::done) {
+            }
+        }
+        draining_ = nullptr;
+    }
+}
+
+std::deque<ParkedMessage> Lanes::take_parked(Lane& lane, base::Instant now) {
+    std::deque<ParkedMessage> all;
+    while (!lane.parked.empty()) {
+        all.push_back(take_first(lane));
+    }
+    if (lane.hold.is_on()) {
+        outlet_.flow().end_hold(lane.hold, now);
+    }
+    return all;
+}
+
+void Lanes::refuse_if(const std::function<bool(const ParkedMessage&)>& is_wanted,
+                      base::Instant now) {
+    for (const auto& [key, lane] : stopped_) {
+        std::vector<ParkedMessage> rest;
+        for (ParkedMessage& parked : take_parked(*lane, now)) {
+            if (is_wanted(parked)) {
+                outlet_.refuser().refuse(transit_of(parked), Refusal::no_instance,
+                                         "this router stopped before an instance could take it",
+                                         now);
+            } else {
+                rest.push_back(std::move(parked));
+            }
+        }
+        insert(*lane, std::move(rest));
+    }
+}
+
+}  // namespace jetway::router

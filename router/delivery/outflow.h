@@ -1,0 +1,83 @@
+// Outflow: the messages of one sender to one destination at one machine, as their first router sees them.
+// Lane: all flows of that sender and destination, and the messages that wait for one of them.
+#pragma once
+
+#include <deque>
+#include <string>
+#include <vector>
+
+#include "router/delivery/sent_messages.h"
+#include "router/forwarding/flow_control.h"
+
+namespace jetway::router {
+
+struct Lane;
+
+struct Outflow {
+    FlowId id = 0;
+    Lane* lane = nullptr;
+    std::string machine{};
+    std::uint64_t incarnation = 0;  // of the router that knows the flow
+    bool is_local = false;
+    bool is_protected = false;
+    bool had_instance = false;  // so its messages wait for a successor
+    bool is_closed = false;     // it takes no more messages, and repeats none
+    bool is_in_doubt = false;  // it may still release messages that are older than the waiting ones
+    SentMessages sent{};
+    FlowNumber received = 0;
+    std::uint8_t round = 0;
+
+    FlowNumber resend_from = 0;  // 0 unless it repeats its messages
+    base::Instant resend_at{};
+    FlowNumber gap_at = 0;        // the message that was missing last
+    unsigned vain_resends = 0;    // of that one
+    std::size_t fates_heard = 0;  // since the last probe
+
+    base::Instant used_at{};
+    base::Instant heard_at{};
+    base::Instant sound_at{};      // when its route was last seen to be sound
+    base::Instant reachable_at{};  // the same for any route
+    // A probe is due if one of these has not changed for a while.
+    FlowNumber oldest_seen = 0;
+    FlowNumber received_seen = 0;
+    base::Instant oldest_since{};
+    base::Instant received_since{};
+    base::Instant probed_at{};
+    unsigned probes = 0;  // since the last progress
+
+    bool has_unreceived() const {
+        return !is_closed && sent.first_from(received + 1) < sent.next();
+    }
+    // While this is true, no newer message of its lane may go to its machine.
+    bool blocks() const { return resend_from != 0 || (is_in_doubt && !sent.empty()); }
+};
+
+// A message that waits in its lane.
+struct ParkedMessage {
+    KeptMessage message{};
+    std::shared_ptr<base::Bytes> owner{};
+    base::ByteView body{};
+    TerminalId from = 0;
+    base::Instant since{};
+    bool was_released = false;
+    bool is_protected = false;
+};
+
+struct Lane {
+    std::string source;
+    std::string destination;
+    std::vector<Outflow*> flows{};
+    std::deque<ParkedMessage> parked{};  // by their order
+    std::size_t parked_bytes = 0;
+    QueueHold hold{};
+    base::Instant patient_until = base::never;  // never: no instance has been missed yet
+    bool lacks_instance = false;                // at the last try
+
+    // The machine that has last closed a flow, why it has, and when it may be tried again.
+    std::string closed_by{};
+    std::shared_ptr<const envelope::ErrorFields> why_closed{};
+    base::Instant retry_at{};
+    unsigned closes = 0;  // since a message was last received
+};
+
+}  // namespace jetway::router

@@ -1,0 +1,149 @@
+// Outflows: the flows that begin at this machine. It numbers their messages, keeps a copy of each, and
+// acts on receipts (docs/protocol.md, "Flows").
+//
+//   a receipt, or its absence, says      then the message
+//   handled, raised, failed, refused     is settled
+//   released                             goes back to its lane, and is bound anew
+//   there is a gap                       is repeated, with all that follow it
+//   nothing, for a while                 is followed by a probe, which queues behind it
+//   nothing, and the machine is away     fails if it was received, and else is released with a mark
+//
+// Promises: each message is settled once. Its error has `notRun` only if no flow can have brought it to
+// a handler. The copies stay within limits.held, but then lose the data of received messages.
+#pragma once
+
+#include <functional>
+#include <map>
+
+#include "router/delivery/lanes.h"
+
+namespace jetway::router {
+
+// What the next router of this machine takes over.
+struct StoredLane {
+    struct Message {
+        KeptMessage kept{};
+        FlowNumber number = 0;                // in its flow
+        std::shared_ptr<base::Bytes> body{};  // null if its data was dropped
+    };
+    struct Flow {
+        FlowId id = 0;
+        std::string machine{};
+        std::uint64_t incarnation = 0;
+        bool is_protected = false;
+        bool is_closed = false;
+        FlowNumber next = 1;
+        FlowNumber received = 0;
+        std::uint8_t round = 0;
+        std::vector<Message> messages{};
+    };
+
+    std::string source{};
+    std::string destination{};
+    std::vector<Flow> flows{};
+    std::vector<Message> parked{};
+};
+
+class Outflows {
+public:
+    // Hears the end of each message. `message` is null if it is handled, or its data was dropped.
+    class Listener {
+    public:
+        virtual ~Listener() = default;
+        virtual void on_settled(const Outflow& flow, const ReportTo& report_to,
+                                const envelope::Fate& fate, const Transit* message,
+                                base::Instant now) = 0;
+        virtual void on_forgotten(const Outflow& flow) = 0;
+    };
+
+    // All of these must outlive this object.
+    Outflows(const Options& options, const RouteTable& table, const Availability& availability,
+             Counters& counters, Lanes& lanes, DeliveryOutlet& outlet, Listener& listener)
+        : options_(options),
+          table_(table),
+          availability_(availability),
+          counters_(counters),
+          lanes_(lanes),
+          outlet_(outlet),
+          listener_(listener) {}
+
+    void seed(std::uint64_t secret) { secret_ = secret; }
+
+    // The flow that takes the next message to that machine, if there is one. It changes nothing.
+    Outflow* current(std::string_view source, std::string_view destination,
+                     const MachineEntry& machine, bool is_protected);
+    // The same, but it opens a flow. Returns nullptr if there is no room for the message.
+    Outflow* open(const Transit& message, const MachineEntry& machine, base::Instant now);
+    // True if current() would return this flow again, after it has kept a message.
+    bool takes_more(const Outflow& flow) const {
+        return bytes_ <= 2 * options_.terminal.held && flow.sent.next() < UINT32_MAX - 2;
+    }
+    static envelope::FlowTag next_tag(const Outflow& flow, std::uint8_t flags) {
+        return {flow.id, flow.sent.next(), flow.round,
+                (flags & envelope::flag::possible_duplicate) != 0};
+    }
+    // Call one of these when the message is queued. `owner` has the body at its end.
+    void keep(Outflow& flow, const KeptMessage& message, base::ByteView head, base::ByteView rest,
+              base::Instant now);
+    void keep_shared(Outflow& flow, const KeptMessage& message, std::shared_ptr<base::Bytes> owner,
+                     std::size_t body_size, base::Instant now);
+
+    void on_receipt(const envelope::Receipt& receipt, std::string_view machine, Trust trust,
+                    base::Instant now);
+    void on_table_changed(base::Instant now);
+    void turn(base::Instant now);
+    base::Instant next_deadline() const { return due_; }
+
+    // True if a message is on its way to a machine that can be reached.
+    bool has_messages_under_way() const;
+    std::size_t unsettled() const;
+    std::size_t bytes() const { return bytes_; }
+    std::size_t size() const { return flows_.size(); }
+
+    // For a router that stops: fails a message that is still here, if it is wanted.
+    using Filter = std::function<bool(std::string_view source, const KeptMessage&)>;
+    void fail_unsent(const envelope::FlowTag& tag, const Filter& is_wanted, base::Instant now);
+    std::vector<StoredLane> store(base::Instant now);
+    // After a long time, the other routers have forgotten the flows.
+    void restore(const std::vector<StoredLane>& lanes, bool is_recent, base::Instant now);
+
+private:
+    Outflow& add(Lane& lane, FlowId id, const std::string& machine, base::Instant now);
+    void begin_keeping(Outflow& flow, base::Instant now);
+    void end_keeping(Outflow& flow, std::size_t bytes_before);
+    void drop_data(Outflow& flow);
+    void settle(Outflow& flow, const envelope::Fate& fate, base::Instant now);
+    bool put_back_released(const Outflow& flow, base::Instant now);
+    void fail(Outflow& flow, std::uint64_t first, std::uint64_t end, std::string why,
+              base::Instant now);
+    void close(Outflow& flow, const envelope::Receipt& receipt, base::Instant now);
+    void abandon(Outflow& flow, bool fails_received, const std::string& why, base::Instant now);
+    void go_back(Outflow& flow, base::Instant now);
+    void resend(Outflow& flow, base::Instant now);
+    void send_tagged(const Outflow& flow, const envelope::FlowTag& tag, base::ByteView body,
+                     std::uint8_t hops, base::Instant now);
+    void send_probe(Outflow& flow, FlowNumber number, envelope::Probe probe, base::Instant now);
+    void probe_if_stalled(Outflow& flow, base::Instant now);
+    bool has_other_instance(const Outflow& flow, base::Instant now);
+    void review(Outflow& flow, base::Instant now);
+    void forget_idle(base::Duration idle_for, base::Instant now);
+
+    const Options& options_;
+    const RouteTable& table_;
+    const Availability& availability_;
+    Counters& counters_;
+    Lanes& lanes_;
+    DeliveryOutlet& outlet_;
+    Listener& listener_;
+    std::map<FlowId, Outflow> flows_;
+    std::set<FlowId> busy_;  // those with unsettled messages, and some that had them lately
+    std::vector<ParkedMessage> released_;  // by the present receipt
+    std::size_t bytes_ = 0;
+    std::uint64_t secret_ = 0;
+    std::uint64_t opened_ = 0;
+    base::Instant due_ = base::never;
+    base::Instant reviewed_at_{};
+    base::Instant swept_at_{};
+};
+
+}  // namespace jetway::router

@@ -1,0 +1,31 @@
+// ReportTo: who waits to hear what becomes of a message.
+#pragma once
+
+#include <cstdint>
+
+namespace jetway::router {
+
+struct ReportTo {
+    enum class Kind : std::uint8_t {
+        nobody,   // its sender gets only error envelopes
+        sender,   // a program here: `party` is its client number, and `number` its own count
+        flow,     // the message has arrived in the flow `party`, with this number
+        hairpin,  // it answers the message with this number in the flow `party`
+    };
+
+    std::uint64_t party = 0;
+    std::uint64_t number = 0;
+    Kind kind = Kind::nobody;
+
+    bool is_set() const { return kind != Kind::nobody; }
+};
+
+// The state of a message that is settled from end to end.
+struct DeliveryMark {
+    // Its place among all messages of this machine's programs. If it is 0, it enters no flow.
+    std::uint64_t order = 0;
+    ReportTo report_to{};
+    bool was_released = false;  // a flow has carried it, and has given it back
+};
+
+}  // namespace jetway::router
