@@ -27,8 +27,8 @@ Rooms operator+(Rooms some, const Rooms& more) {
 }
 
 // The folders of one library may include each other.
-const Rooms core = {"router/connections", "router/table", "router/links",
-                    "router/forwarding",  "router/calls", "router/events"};
+const Rooms core = {"router/connections", "router/table",  "router/links",   "router/forwarding",
+                    "router/calls",       "router/events", "router/delivery"};
 const Rooms farm = {"router/pools", "router/jobs"};
 const Rooms features = farm + Rooms{"router/stream_ends", "router/topics", "router/direct"};
 const Rooms below_router = {"base",
@@ -58,6 +58,7 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"router/connections", up_to_core},
     {"router/table", up_to_core},
     {"router/links", up_to_core},
+    {"router/delivery", up_to_core},
     {"router/forwarding", up_to_core},
     {"router/calls", up_to_core},
     {"router/events", up_to_core},

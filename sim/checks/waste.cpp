@@ -126,10 +126,11 @@ void WasteWatch::look(const std::map<HostId, Workers>& workers, std::size_t wait
             !has_failing_worker(*world.host(host).router);
         sent += coming;
         note(here.jobs + coming > here.slots, name + " is given more jobs than it has slots");
-        // On a full line, a grant takes seconds, so one slot or another is always free.
+        // On a full line, a grant takes seconds, so one slot or another is always free. In a
+        // tunnel, the request for a further slot also waits behind the job that is on its way there.
         const bool is_idle = here.jobs + coming < here.slots && queued > 0 && has_room;
-        const bool is_served =
-            is_idle && stage_.plan.has_thin_lines && was_just_sent_a_job(world, host);
+        const bool is_served = is_idle && stage_.plan.has_thin_lines &&
+                               (was_just_sent_a_job(world, host) || (coming > 0 && has_progress()));
         note(is_idle && !is_served, "a slot of " + name + " is idle while jobs wait");
         note(shown[host].busy != here.jobs, "`pools` miscounts the jobs of " + name);
     }

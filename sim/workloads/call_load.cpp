@@ -135,7 +135,10 @@ void CallLoad::start(Role& role) {
                            ? Program::Reply{entry->is_failed_by_handler, entry->answer_bytes}
                            : Program::Reply{};
             },
-        .on_not_run = [this](std::uint64_t number) { ledger_.on_not_run(number); }};
+        .on_not_run = [this](std::uint64_t number) { ledger_.on_not_run(number); },
+        .on_reported = [this](
+                           std::uint64_t number,
+                           const base::Error& error) { ledger_.on_outcome(number, error, false); }};
     role.program = programs_
                        .emplace_back(std::make_unique<Program>(
                            stage_.world, role.host, static_cast<std::uint32_t>(random_.next()),

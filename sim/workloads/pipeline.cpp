@@ -40,8 +40,7 @@ public:
         event_at_ = count_ / 8 + random_.below(count_ / 2);
         send_from(1);
         // An answer waits 30 s before it is reported.
-        while (arrived_.size() + errors_ < count_ + given_up_max() &&
-               world_.now() < progress_at_ + std::chrono::seconds(40)) {
+        while (ended_.size() < count_ && world_.now() < progress_at_ + std::chrono::seconds(40)) {
             world_.run_until(world_.now() + std::chrono::seconds(1));
         }
         const std::string wrong = checker_.violation().empty() ? verdict() : checker_.violation();
@@ -90,7 +89,8 @@ private:
         events.on_job = [time](const Program::Job& /*job*/) { return time; };
         events.go_on = std::bind_front(&Pipeline::handle, this, stage);
         if (roles_[stage] != Role::is_called) {  // its answers carry no message of the pipeline
-            events.on_error = [this](const base::Error& error) { note(error); };
+            events.on_error = [this](const base::Error& error) { note(0, error); };
+            events.on_reported = std::bind_front(&Pipeline::note, this);
         }
         events.reply_to = [this, stage](std::uint64_t /*number*/) {
             return Program::Reply{.padding = roles_[stage] == Role::answers ? size_ : 0};
@@ -103,8 +103,12 @@ private:
                  world_.host(host).name;
     }
 
-    void note(const base::Error& error) {
+    // `number` is 0 if the error names no message.
+    void note(std::uint64_t number, const base::Error& error) {
         progress_at_ = world_.now();
+        if (number != 0 && !error.code.empty()) {
+            ended_.insert(number);
+        }
         if (!error.code.empty() && errors_++ == 0) {
             first_error_ = error.code + ": " + error.detail;
         }
@@ -123,8 +127,8 @@ private:
              .reply_to = roles_[stage + 1] == Role::answers ? name_of(stage + 2) : "",
              .padding = size_,
              .timeout = timeout()},
-            [this, then](const base::Error& error) {
-                note(error);
+            [this, number, then](const base::Error& error) {
+                note(number, error);
                 world_.at(world_.now() + std::chrono::microseconds(size_ / 5), then);
             });
     }
@@ -138,7 +142,7 @@ private:
     void handle(std::size_t stage, const Program::Job& job, const std::function<void()>& finish) {
         const Role role = roles_[stage];
         const auto forward = [this, stage, job, finish] { pass_on(stage, job.number, finish); };
-        note(job.error);
+        note(job.number, job.error);
         if (!job.error.code.empty() || role == Role::answers || role == Role::is_called) {
             finish();
         } else if (role == Role::forwards) {
@@ -146,12 +150,13 @@ private:
         } else if (role == Role::calls) {
             programs_[stage].request(
                 {.destination = name_of(roles_.size() - 1), .number = 1, .timeout = timeout()},
-                [this, forward, finish](const base::Error& error) {
-                    note(error);
+                [this, job, forward, finish](const base::Error& error) {
+                    note(job.number, error);
                     world_.at(world_.now(), error.code.empty() ? forward : finish);
                 });
         } else {
             arrived_.push_back(job.number);
+            ended_.insert(job.number);
             finish();
             if (arrived_.size() == event_at_ && event_ != Event::none) {
                 begin_event();
@@ -176,16 +181,13 @@ private:
         }
     }
 
-    // The handler that close() gives up is reported, and may also pass its message on, or fail.
-    std::uint64_t given_up_max() const { return event_ == Event::close ? 1 : 0; }
-
     std::string verdict() const {
-        const std::uint64_t outcomes = arrived_.size() + errors_;
         const bool may_fail = event_ == Event::close || event_ == Event::sigterm;
-        if (outcomes < count_ || outcomes > count_ + given_up_max() || (errors_ > 0 && !may_fail)) {
+        if (ended_.size() != count_ || (errors_ > 0 && !may_fail)) {
             return "of " + std::to_string(count_) + " messages, " +
                    std::to_string(arrived_.size()) + " were handled and " +
-                   std::to_string(errors_) + " reported. " + first_error_;
+                   std::to_string(ended_.size() - arrived_.size()) + " others reported. " +
+                   first_error_;
         }
         const auto late = std::ranges::adjacent_find(arrived_, std::greater_equal());
         return late == arrived_.end() ? ""
@@ -204,6 +206,7 @@ private:
     std::deque<Program> programs_;
     std::string what_;
     std::vector<std::uint64_t> arrived_;
+    std::set<std::uint64_t> ended_;  // those, and the ones that an error has named
     std::uint64_t errors_ = 0;
     std::string first_error_;
     base::Instant progress_at_{};

@@ -4,7 +4,7 @@
 //     sender ──► up to three stages that forward, call and forward, or answer a hairpin ──► sink
 //
 // Midway, a router may restart, or a program may close or get SIGTERM. Each message must reach the
-// sink or cause an error. Unless a program ends, all must arrive in order, with default timeouts.
+// sink or be named in an error. Unless a program ends, all must arrive in order, with default timeouts.
 #pragma once
 
 #include <cstdint>

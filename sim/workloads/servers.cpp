@@ -120,7 +120,9 @@ void Servers::connect(HostId host) {
     if (const auto end = ends.connect(served, {.owner = caller}, program)) {
         program.end = *end;
         program.call->began = world_.now();
-        check_choice(host, program.end->use(), false);
+        if (!program.end->is_waiting()) {
+            check_choice(host, program.end->use(), false);
+        }
     } else {
         program.on_broken(end.error());
     }

@@ -35,8 +35,11 @@ ConnectionId World::connect(HostId id, router::Entry entry, Actor& actor) {
     Host& host = *hosts_[id];
     // The kernel accepts a connection for a router that only waits for a CPU.
     const bool listens = host.router && host.paused_until <= now_ + host.cpu_wait_max;
-    const TerminalId terminal =
-        listens ? host.router->accepted({.by = entry, .peer_address = "actor"}, now_) : 0;
+    router::Arrival arrival{.by = entry, .peer_address = "actor"};
+    if (actor.has_unix_socket) {
+        arrival.user.emplace();
+    }
+    const TerminalId terminal = listens ? host.router->accepted(arrival, now_) : 0;
     actor.connection = 0;
     if (terminal != 0) {
         actor.connection = open(std::nullopt, {.host = id, .terminal = 0, .actor = &actor},
@@ -55,6 +58,12 @@ void World::send(Actor& actor, base::Bytes bytes) {
 void World::hang_up(Actor& actor) {
     if (const ConnectionId id = std::exchange(actor.connection, 0); id != 0) {
         close_end(id, 0);
+    }
+}
+
+void World::reset(const Actor& actor) {
+    if (actor.connection != 0) {
+        break_connection(actor.connection, false);
     }
 }
 

@@ -76,12 +76,7 @@ struct Program::Core {
                         [this, &program](detail::Incoming one) {
                             services.put(std::move(one), time_of(program.world_.now()));
                         },
-                    .refused =
-                        [&program](const JetwayError& why) {
-                            if (program.events_.on_error) {
-                                program.events_.on_error(error_of(why));
-                            }
-                        },
+                    .refused = [&program](const JetwayError& why) { program.note_failure(why); },
                     .log = [&program](int /*level*/,
                                       const std::string& text) { program.world_.story(text); },
                     .cancelled =
@@ -102,6 +97,7 @@ Program::Program(World& world, HostId host, std::uint32_t seed, Events events)
       host_(host),
       events_(std::move(events)),
       core_(std::make_unique<Core>(*this, seed)) {
+    has_unix_socket = events_.has_unix_socket;
     turn();
 }
 
@@ -164,6 +160,16 @@ void Program::kill() {
     world_.hang_up(*this);
 }
 
+void Program::reset() {
+    if (!has_unix_socket) {
+        world_.reset(*this);
+    }
+}
+
+bool Program::has_unsettled() const {
+    return !core_->protocol.calls().unsettled().empty();
+}
+
 bool Program::is_connected() const {
     return core_->protocol.is_up();
 }
@@ -185,7 +191,19 @@ std::size_t Program::jobs() const {
     return count;
 }
 
-// The library passes on only the error, and not which envelope it is about.
+void Program::note_failure(const JetwayError& why) const {
+    if (events_.on_error) {
+        events_.on_error(error_of(why));
+    }
+    for (const Envelope& message : why.envelopes()) {
+        note_error(events_, number_in(message.data), why);
+        if (events_.on_reported) {
+            events_.on_reported(number_in(message.data), error_of(why));
+        }
+    }
+}
+
+// For an error envelope, the library passes on only the error, and not which envelope it is about.
 void Program::note_refusal(const envelope::Frame& frame) const {
     envelope::EnvelopeView view;
     if (frame.kind == envelope::Kind::envelope && events_.on_refused &&

@@ -11,6 +11,10 @@
 
 #include "sim/world/world.h"
 
+namespace jetway {
+class JetwayError;
+}  // namespace jetway
+
 namespace jetway::sim {
 
 class Program final : public Actor {
@@ -53,6 +57,9 @@ public:
         std::function<void(const base::Error&)> on_error{};  // as in the library
         // The library has reported an error without `may_have_run` for this call.
         std::function<void(std::uint64_t number)> on_not_run{};
+        // The library has named this message in an error.
+        std::function<void(std::uint64_t number, const base::Error&)> on_reported{};
+        bool has_unix_socket = false;
     };
 
     // It connects at once. `world` must outlive it, and it must outlive the world's run.
@@ -68,8 +75,10 @@ public:
     void close(base::Duration timeout);
     void terminate();  // as SIGTERM does
     void kill();       // as a power loss does
+    void reset();      // a TCP connection breaks, and what is on its way is lost
 
     bool is_connected() const;
+    bool has_unsettled() const;
     HostId host() const { return host_; }
     bool has_ended() const;
     // Its jobs that have begun, and those that wait for a handler.
@@ -85,6 +94,7 @@ private:
     void begin_jobs();
     void finish_job(std::uint64_t id, const Job& job);
     void note_refusal(const envelope::Frame& frame) const;
+    void note_failure(const JetwayError& why) const;
     void note_outcome(const envelope::Frame& frame);
     void flush();
     void disconnect(const std::string& code, const std::string& why);

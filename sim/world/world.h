@@ -52,6 +52,7 @@ public:
 
     ConnectionId connection = 0;
     bool reading = true;  // if not, bytes for it wait in the network
+    bool has_unix_socket = false;
 };
 
 // Watches the world. All functions are called within step().
@@ -233,6 +234,7 @@ public:
     ConnectionId connect(HostId host, router::Entry entry, Actor& actor);
     void send(Actor& actor, base::Bytes bytes);
     void hang_up(Actor& actor);
+    void reset(const Actor& actor);  // the bytes on their way are lost
     void resume_reading(Actor& actor);
 
     // Runs `action` at that time.

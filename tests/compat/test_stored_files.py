@@ -177,7 +177,7 @@ class Of9d716e69(OfCf4f0be4):
     def test_the_standby_knows_an_earlier_generation_for_a_backup(self):
         shutil.rmtree(self.certs("hub"))
         (self.world.folder / "backup").rename(self.certs("hub"))
-        self.assertNotIn("box-*", self.tokens())
+        self.assertNotIn("box-*", self.succeeds(run_jetway("tokens", "--file", self.file("hub"))))
         self.start("second")
         self.start("hub")
         self.await_settled(30)
@@ -186,7 +186,8 @@ class Of9d716e69(OfCf4f0be4):
 
     def grants(self, machine):
         """The numbers of the grants in this machine's hand-over, by attempt."""
-        kept = msgpack.unpackb((self.file(machine).parent / "handover").read_bytes())["kept_jobs"]
+        stored = (self.file(machine).parent / "handover").read_bytes()
+        kept = msgpack.unpackb(stored, unicode_errors="surrogateescape")["kept_jobs"]  # bodies are stored as text
         attempts = kept["owned"]["attempts"] + kept["attempts"]["attempts"]
         return {one["ticket"]["attempt"]: one["ticket"]["grant"] for one in attempts}
 

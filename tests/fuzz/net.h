@@ -38,6 +38,7 @@ public:
         std::vector<std::string> names;
         std::string address;  // from the router's HELLO; empty while it isn't connected
         bool reading = true;
+        bool has_flows = false;
         bool neighbour = false;  // it claims to be a router
         std::vector<Arrived> arrived;
         std::string goodbye;
@@ -52,7 +53,7 @@ public:
     void connect(std::size_t peer);  // as a service; forgets what it had received before
     void connect_as_neighbour(std::size_t peer, const std::string& machine);
     void hang_up(std::size_t peer);
-    void say(std::size_t peer, envelope::Kind kind, base::ByteView body);
+    void say(std::size_t peer, envelope::Kind kind, base::ByteView body, std::uint8_t flags = 0);
     void read_again(std::size_t peer);  // ends `reading == false`
 
     // The number of connections between routers.

@@ -49,6 +49,10 @@ void Net::connect(std::size_t index) {
     open(index, router::Entry::local_listener);
     envelope::Hello hello;
     hello.protocol = {envelope::protocol_version};
+    if (peers_[index]->has_flows) {
+        hello.flows = hello.backlog = true;
+        hello.session.assign(16, static_cast<std::uint8_t>(index + 1));
+    }
     for (const std::string& name : peers_[index]->names) {
         hello.services.push_back({.name = name, .capabilities = {}, .version = {}, .weight = 1});
     }
@@ -69,13 +73,13 @@ void Net::connect_as_neighbour(std::size_t index, const std::string& machine) {
     say(index, Kind::hello, body);
 }
 
-void Net::say(std::size_t peer, Kind kind, ByteView body) {
+void Net::say(std::size_t peer, Kind kind, ByteView body, std::uint8_t flags) {
     Pipe* pipe = pipe_of_peer(peer);
     if (pipe == nullptr || !pipe->ends[1].node) {
         return;
     }
     base::Bytes frame;
-    envelope::append_frame(frame, {.kind = kind, .flags = 0, .hops = 0, .pin = {}}, body);
+    envelope::append_frame(frame, {.kind = kind, .flags = flags, .hops = 0, .pin = {}}, body);
     base::append(pipe->ends[1].coming, frame);
     deliver(*pipe, 1, frame.size());
     reap();

@@ -39,6 +39,7 @@ void enrollment(base::ByteView bytes);
 void mesh_file(base::ByteView bytes);
 void proxy_session(base::ByteView bytes);
 void job_notes(base::ByteView bytes);
+void flows(base::ByteView bytes);
 void topic_frames(base::ByteView bytes);
 void topic_feeds(base::ByteView bytes);
 
@@ -77,6 +78,7 @@ inline constexpr std::array targets = {
     Target{"mesh_file", mesh_file},
     Target{"proxy_session", proxy_session},
     Target{"job_notes", job_notes},
+    Target{"flows", flows},
     Target{"topic_frames", topic_frames},
     Target{"topic_feeds", topic_feeds},
 };

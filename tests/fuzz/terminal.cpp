@@ -115,7 +115,7 @@ private:
                    (is_router_ ? frame.kind == Kind::announce || frame.kind == Kind::ack ||
                                      frame.kind == Kind::stream
                                : frame.kind == Kind::attach || frame.kind == Kind::detach ||
-                                     frame.kind == Kind::renew) ||
+                                     frame.kind == Kind::renew || frame.kind == Kind::progress) ||
                    frame.kind == Kind::hold || frame.kind == Kind::resume,
                "and those of its role");
         ensure(

@@ -136,7 +136,7 @@ def first_seeds(tier: Tier) -> list[Job]:
     if tier == Tier.ALL:
         return [simulation(2000, "--first", "1", "--require-coverage")]
     if tier == Tier.CI:  # with these seeds, 1.1 % of the calls fail under overlapping faults
-        return [simulation(200, "--first", "1", "--max-failed", "1.4")]
+        return [simulation(200, "--first", "1", "--max-failed", "0.9")]
     return [simulation(50, "--first", "1")]
 
 

@@ -27,6 +27,7 @@ struct Pair {
         world.host(1).certificate.not_after = 86'400;
         world.host(1).records.set_keys(
             HostRecords::keys_of(world.host(1).certificate, [] { return 1; }));
+        world.host(0).options.wait = world.host(1).options.wait = {};
         world.start(0, 1'000);
         world.start(1, 1'000);
         worker.emplace(world, worker_host, 1, Program::Events{}).serve("render", 1);

@@ -282,7 +282,7 @@ TEST_SUITE("sim.backpressure") {
         mesh.flood(mesh.program(0, "camera"), "video", 0, milliseconds(1), 500);
         mesh.pass(seconds(5));
         slow.close({});
-        mesh.pass(seconds(6));
+        mesh.pass(seconds(7));  // they wait for a successor
         CHECK(mesh.errors == decltype(mesh.errors){{"link-lost", 1}, {"no-instance", 497}});
         const router::Forwarder& last = mesh.at(2).forwarder();
         CHECK(last.counters().discarded == 498);

@@ -44,7 +44,8 @@ class JobViews(RelayedTestCase):
 
     def test_a_command_changes_an_option_of_an_empty_pool_of_the_shared_file(self):
         self.mesh = RelayedMesh(self.world)
-        shared = self.world.write("mesh.yml", "services: [{name: render, policy: pool, reruns: 1}]")
+        shared = self.world.write("mesh.yml",
+                                  'services: [{name: render, policy: pool, reruns: 1}, {name: "*", wait: 0s}]')
         self.jetway("apply", shared, "--file", self.mesh.file("relay"), at="relay")
         self.assertIn("no-instance: the pool has no worker", self.mesh.jetway("caller", "explain", "render").stdout)
         self.assertRegex(self.jetway("policy"), "render +pool reruns=1 +relay")

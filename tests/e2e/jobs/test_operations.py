@@ -70,7 +70,7 @@ class Trial:
     def __init__(self, world, operation, is_protected):
         self.operation, self.jobs, self.longest_away = operation, [], 0.0
         rules = ", ".join(f"{service}: {{call: [caller, worker]}}" for service in (*SERVICES.values(), "sink"))
-        self.mesh = RelayedMesh(world, top=f"access: {{{rules}}}" if is_protected else "",
+        self.mesh = RelayedMesh(world, top=f"access: {{{rules}}}" if is_protected else "", has_wait=False,
                                 services=", ".join(f"{{name: {SERVICES[kind]}, policy: pool}}" for kind in POOLS))
         self.caller = Caller(self.mesh)
         self.late_gate, self.early_gate = Gate(world, "late"), Gate(world, "early")

@@ -71,7 +71,7 @@ class Discards(TestCase):
         until(lambda: self.counts() == {"pending": 3}, what="the backlog")
         service.close(0)
         until(lambda: sum(row["count"] for row in self.hub.ask("refusals")["refusals"]
-                          if row["terminal"] == "svc") == 3, what="the errors")
+                          if row["destination"] == "video") == 3, 30, "the errors")
         until(lambda: self.counts() == {"discarded": 3}, what="the counts")
         self.assertIn("discarded 3", self.mesh.output("hub", "ledger"))
 
@@ -100,7 +100,7 @@ class Discards(TestCase):
         self.assertEqual(self.errors.get(timeout=30).destination, "web")
         self.assertEqual(self.hub.ask("statistics")["discarded"], 1)
 
-    def test_the_sender_hears_of_what_a_frozen_program_has_not_read_at_a_restart(self):
+    def test_the_sender_hears_of_what_a_frozen_program_has_when_its_router_ends(self):
         listener = self.world.process("listener", BINARY, "listen", "video", "--socket", self.mesh.socket("desk"))
         until(lambda: self.hub.ask("lookup", service="video")["instances"], what="the listener")
         listener.signal(signal.SIGSTOP)
@@ -110,6 +110,6 @@ class Discards(TestCase):
         self.sender.send("video", bytes(12_000_000))
         until(lambda: self.counts() == {"pending": 2}, what="the messages")
         self.mesh.routers.pop("desk").end()
-        self.assertEqual(self.errors.get(timeout=30).code, "link-lost")
-        self.sender.request("echo")
-        self.assertTrue(self.errors.empty())
+        errors = [self.errors.get(timeout=60) for _ in range(2)]
+        self.assertEqual([(error.code, error.envelopes[0].data[:4]) for error in errors],
+                         [("link-lost", "fits"), ("link-lost", bytes(4))])

@@ -5,6 +5,7 @@ import time
 import unittest
 
 from tests.fixtures.harness import ROOT, SLOW, JetwayError, Netns, TestCase, ask_json, needs_topology, run_jetway, until
+from tests.fixtures.pages import without_wait
 
 ADDRESSES = {"machine-a": "10.0.0.1", "machine-b": "10.0.0.2", "machine-c": "10.0.0.3"}
 WIRES = [("machine-a", "machine-b"), ("machine-a", "machine-c"), ("machine-b", "machine-c")]
@@ -35,7 +36,8 @@ class Document(TestCase):
         self.net = Netns(ADDRESSES, WIRES)
         self.addCleanup(self.net.close)
         super().setUp()
-        self.a, self.b, self.c = self.world.routers(ROOT / "deploy" / "deployment.yml", ADDRESSES, net=self.net)
+        file = self.world.write("deployment.yml", without_wait(ROOT / "deploy" / "deployment.yml"))
+        self.a, self.b, self.c = self.world.routers(file, ADDRESSES, net=self.net)
         self.settled()
 
     def settled(self):

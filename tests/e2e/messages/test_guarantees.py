@@ -33,7 +33,7 @@ from jetway.blocking import Client, JetwayError  # isort: skip
 PAGE = "docs/correctness.md"
 TIMEOUT = 30 * SLOW  # seconds, for what should happen at once
 LOST, TWICE, ORDER = "Can it be lost?", "Can it run twice?", "Is it in order?"
-PLAIN_CALLS = ("message or event", "request", "hairpin")
+PLAIN_CALLS = ("message", "event", "request", "hairpin")
 LINKS = {"server": {}, "usual": {"server": 1}, "near": {"usual": 1}, "far": {"near": 1},
          "spare": {"near": 2, "server": 2}}  # the machines that each one dials, and the costs
 POOLS = [{"name": "once", "policy": "pool", "wait": "1m"},
@@ -137,7 +137,7 @@ class DetourMesh(TestCase):
 class Stalls(DetourMesh):
     @shows(TWICE, *PLAIN_CALLS)
     @shows(ORDER, *PLAIN_CALLS)
-    def test_plain_calls_keep_their_order_until_a_stall_repeats_them_with_a_mark(self):
+    def test_a_stall_repeats_and_reorders_requests_and_events_but_not_messages(self):
         calls = {"message": lambda data: self.caller.send("message", data),
                  "event": lambda data: self.caller.send("event@**", data),
                  "request": lambda data: self.caller.request("request", data),
@@ -148,8 +148,11 @@ class Stalls(DetourMesh):
         def begin_all(data):
             return {kind: self.begin(call, data) for kind, call in calls.items()}
 
-        def await_runs(data, count):
-            until(lambda: all(data_of(seen).count(data) >= count for seen in (*runs.values(), collected)), 30,
+        settled = runs["message"], runs["hairpin"], collected
+        copied = {kind: runs[kind] for kind in ("event", "request")}
+
+        def await_runs(data, count, lists=()):
+            until(lambda: all(data_of(seen).count(data) >= count for seen in lists or (*settled, *copied.values())), 30,
                   f"{count} runs of each {data} call")
 
         self.pause(self.usual)  # so that all calls are under way together; there is no other route yet
@@ -169,15 +172,19 @@ class Stalls(DetourMesh):
         begin_all("later")
         await_runs("later", 1)
         self.resume(self.usual)
-        await_runs("stalled", 2)
-        for kind, seen in runs.items():
+        await_runs("stalled", 2, copied.values())
+        for kind, seen in copied.items():
             with self.subTest(kind):
                 self.assertIn("stalled", data_of(seen)[data_of(seen).index("later"):])
                 repeated = [run for run in seen if run.data == "stalled"]
                 self.assertLessEqual([run.duplicate for run in repeated].count(False), 1)
                 self.assertEqual(len({run.call_id for run in repeated}), 1)
-                self.assertEqual(len({run.call_id for run in seen} - {""}), 5 if kind in ("request", "hairpin") else 0)
+                self.assertEqual(len({run.call_id for run in seen} - {""}), 5 if kind == "request" else 0)
         self.assertEqual(calls["request"]("last").data, "last")
+        self.caller.flush(handled=True)
+        for seen in settled:
+            self.assertEqual([(run.data, run.duplicate) for run in seen],
+                             [(data, False) for data in (*ordered, "stalled", "later")])
         self.assertEqual(self.errors, [])
 
     @shows(TWICE, "streamed call")
@@ -197,7 +204,7 @@ class Stalls(DetourMesh):
         for number in range(50):
             parts.put(number)
         answer = self.begin(list, self.caller.stream("work", "streamed"))
-        self.begin(self.caller.send, "work", "behind it")
+        self.begin(self.caller.send, "work@**", "behind it")
         self.start_spare()
         self.assertEqual(answer.result(), ["streamed"])
         self.resume(self.usual)
@@ -226,7 +233,7 @@ class Stalls(DetourMesh):
         self.pause(self.usual)
         self.resume(self.far)
         self.await_waiting("once", 0)
-        self.begin(self.caller.send, "work", "behind it")
+        self.begin(self.caller.send, "work@**", "behind it")
         self.start_spare()
         self.await_count(outcomes, 2)
         self.resume(self.usual)
@@ -245,8 +252,8 @@ class Stalls(DetourMesh):
             self.await_instances(service)
 
         self.pause(self.usual)
-        for service in services:
-            self.begin(self.caller.send, service, "tea", reply_to="collect", id=service)
+        for service in services:  # requests, whose second answers a library would drop
+            self.begin(self.far.client().send, service, "tea", reply_to="collect", id=service, timeout_ms=600_000)
         self.start_spare()
         until(lambda: len(answers) == 2, 30, "the answers to the copies")
         self.resume(self.usual)
@@ -285,9 +292,10 @@ class MayHaveRun(DetourMesh):
         self.client(self.start_spare()).serve("pay", lambda call: runs.append(call) or may_answer.wait(), concurrency=2)
         self.await_count(runs, 2)
         self.resume(self.usual)
-        self.await_count(outcomes, 1)
-        for error in answer.exception(), outcomes[0].error:
-            self.assert_may_have_run(error, "link-lost")
+        self.assert_may_have_run(answer.exception(), "link-lost")
+        may_answer.set()
+        self.caller.flush(handled=True)  # the hairpin is settled by its copy alone
+        self.assertEqual([outcome.error for outcome in outcomes], [None])
         self.assertEqual({(run.data, run.duplicate) for run in runs}, {("request", True), ("hairpin", True)})
 
 
@@ -313,7 +321,7 @@ class Crashes(DetourMesh):
         return self.journal.read_text().splitlines()
 
     @shows(LOST, *PLAIN_CALLS, "streamed call")
-    def test_only_a_caller_that_waits_hears_of_a_loss(self):
+    def test_only_the_loss_of_an_event_is_not_reported(self):
         collected = self.serve("collect")
         with self.crashing_worker("work", calls=5):
             self.caller.send("work", "message")
@@ -327,7 +335,11 @@ class Crashes(DetourMesh):
         self.assert_may_have_run(request.exception(), "timeout", "link-lost")
         self.caller.send("work", "next", reply_to="collect")
         self.await_count(collected, 1)
-        self.assertEqual((data_of(runs), data_of(collected), self.errors), (["next"], ["next"], []))
+        self.assertEqual((data_of(runs), data_of(collected)), (["next"], ["next"]))
+        self.await_count(self.errors, 2)
+        self.assertCountEqual([data_of(error.envelopes) for error in self.errors], [["message"], ["hairpin"]])
+        for error in self.errors:
+            self.assert_may_have_run(error, "link-lost")
 
     def lose_two_jobs(self, pool):
         """Returns a request's future, a hairpin's only outcome, and their runs at the next worker."""

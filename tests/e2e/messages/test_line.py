@@ -4,6 +4,7 @@ import time
 import unittest
 
 from tests.fixtures.harness import JetwayError, ROOT, SLOW, TestCase, needs_topology, on_loopback, run_jetway, until
+from tests.fixtures.pages import without_wait
 
 MACHINES = ("machine-a", "machine-b", "machine-c")
 
@@ -12,7 +13,7 @@ MACHINES = ("machine-a", "machine-b", "machine-c")
 class Line(TestCase):
     def setUp(self):
         super().setUp()
-        file = self.world.write("line.yml", on_loopback((ROOT / "deploy" / "line.yml").read_text()))
+        file = self.world.write("line.yml", on_loopback(without_wait(ROOT / "deploy" / "line.yml")))
         self.a, self.b, self.c = self.world.routers(file, MACHINES)
         until(lambda: self.a.ways("gpu-server") == {("machine-b→machine-c", 2)}, 10, "a way from end to end")
         until(lambda: self.c.ways("pty-server") == {("machine-b→machine-a", 2)}, 10, "a way back")

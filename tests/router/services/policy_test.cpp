@@ -101,13 +101,17 @@ TEST_SUITE("balance.policy") {
         }
     }
 
-    TEST_CASE("only a pool has wait, lost_after and reruns") {
+    TEST_CASE("only a pool has lost_after and reruns, and every policy has wait") {
         const Policy pool = *parse_policy("pool wait=10m lost_after=2m reruns=2 timeout=5s");
         CHECK(*parse_policy("pool", pool) == pool);
         CHECK(parse_policy("nearest", pool)->text() == "nearest timeout=5s");
         CHECK(parse_policy("reruns=2").error().detail ==
               "`reruns` needs the policy `pool`, not `nearest`");
-        CHECK_FALSE(parse_policy("random wait=1m", pool));
+        CHECK_FALSE(parse_policy("random lost_after=1m", pool));
+        const Policy waiting = *parse_policy("random wait=1m", pool);
+        CHECK(waiting.text() == "random wait=1m");
+        CHECK(waiting.wire_text().find("wait=") == std::string::npos);  // 0.5.0 would refuse that
+        CHECK(*parse_policy(waiting.wire_text()) == waiting);
     }
 
     TEST_CASE("outage_timeout travels in words that older routers read without an effect") {

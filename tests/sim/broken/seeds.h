@@ -7,6 +7,7 @@
 #include <string>
 
 #include "sim/run.h"
+#include "sim/workloads/broken_delivery.h"
 
 namespace jetway::sim::testing {
 
@@ -24,6 +25,16 @@ inline std::string first_violation(std::uint64_t seeds, const std::string& words
         }
     }
     return {};
+}
+
+inline bool finds_in_delivery(const std::string& words) {
+    for (std::uint64_t seed = 1; seed <= 1'000; ++seed) {
+        if (run_broken_delivery(seed).violation.find(words) != std::string::npos) {
+            MESSAGE("found with seed " << seed);
+            return true;
+        }
+    }
+    return false;
 }
 
 }  // namespace jetway::sim::testing
