@@ -20,5 +20,8 @@ target_link_libraries(jetway-compare-load PRIVATE jetway_load CLI11::CLI11)
 add_executable(jetway-library-load library_load.cpp)
 target_link_libraries(jetway-library-load PRIVATE jetway_flags jetway::client)
 
+add_executable(jetway-faults-load faults_load.cpp)
+target_link_libraries(jetway-faults-load PRIVATE jetway_flags jetway::client)
+
 add_executable(jetway-parse parse.cpp)
 target_link_libraries(jetway-parse PRIVATE jetway_ingress jetway_console jetway_svc jetway_names)

@@ -38,6 +38,18 @@ void send(const LibraryLoad& load, Client& client, const Value& data) {
         });
     }
     const std::vector<Value> items(std::max<std::size_t>(1, batch_bytes / load.bytes), data);
+    try {
+        client.flush_handled();
+    } catch (const JetwayError& error) {
+        require(!error.may_have_run, error.what());  // a probe came before the service
+    }
+    while (load.role == "send_and_confirm") {
+        for (std::size_t sent = 0; sent < std::min<std::size_t>(16'384, 8'000'000 / load.bytes);
+             sent += items.size()) {
+            client.send_many(to, items);
+        }
+        client.flush_handled();
+    }
     load.flood(items.size(), [&] { client.send_many(to, items); });
 }
 
