@@ -6,6 +6,9 @@
 # Jetway only starts like this if the file says `insecure: true`.
 insecure: true
 
+# Calls wait so long for a service that restarts.
+calls: {wait: 10s}
+
 machines:
   machine-a:
     services:

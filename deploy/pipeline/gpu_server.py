@@ -14,7 +14,6 @@ FONT = ImageFont.truetype("DejaVuSansMono.ttf", 16)
 CELL_WIDTH, CELL_HEIGHT = 10, 20
 COLOURS = {"black": "#1b1d23", "red": "#f0616d", "green": "#7bc96f", "brown": "#e5c07b", "blue": "#61afef",
            "magenta": "#c678dd", "cyan": "#56b6c2", "white": "#dcdfe4"}
-newest_frames: dict[str, int] = {}  # by recording
 
 
 def colour(name: str, default: str) -> str:
@@ -23,14 +22,11 @@ def colour(name: str, default: str) -> str:
     return COLOURS.get(name, f"#{name}" if len(name) == 6 else COLOURS[default])
 
 
-def show(png: bytes, recording: str, frame: int) -> None:
-    """After a link has failed, an older frame can come late. Only the encoder needs that one."""
-    if frame > newest_frames.get(recording, -1):
-        newest_frames[recording] = frame
-        try:
-            client.publish("screen", {"frame": frame, "png": png})
-        except JetwayError as error:  # the recording goes on
-            print(f"gpu-server: can't show frame {frame}: {error}", file=sys.stderr)
+def show(png: bytes, frame: int) -> None:
+    try:
+        client.publish("screen", {"frame": frame, "png": png})
+    except JetwayError as error:  # the recording goes on
+        print(f"gpu-server: can't show frame {frame}: {error}", file=sys.stderr)
 
 
 def render(envelope: Envelope) -> Reply:
@@ -50,7 +46,7 @@ def render(envelope: Envelope) -> Reply:
     png = io.BytesIO()
     image.save(png, "PNG", compress_level=1)
     if "--live" in sys.argv:
-        show(png.getvalue(), envelope.headers["recording"], int(envelope.headers["frame"]))
+        show(png.getvalue(), int(envelope.headers["frame"]))
     return Reply(png.getvalue(), envelope.headers)
 
 

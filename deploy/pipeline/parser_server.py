@@ -19,7 +19,8 @@ def parse(envelope: Envelope) -> Iterator[int]:
                     headers={"recording": recording, "frame": str(frames)})
         yield frames
         frames += 1
-    client.request("encoder-server", headers={"recording": recording, "frames": str(frames)})
+    client.flush(handled=True)  # the encoder has every frame, or this raises the error of one that it lacks
+    client.request("encoder-server", "end", headers={"recording": recording})
 
 
 with Client(timeout=60) as client:

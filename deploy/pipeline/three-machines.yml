@@ -2,6 +2,9 @@
 # The links are not encrypted or authenticated: see ../deployment.yml.
 insecure: true
 
+# Calls wait so long for a service that restarts.
+calls: {wait: 10s}
+
 machines:
   machine-a:
     services: [pty-server, encoder-server, ffmpeg, display-server]
