@@ -39,7 +39,7 @@ def main():
         browser.open(f"http://127.0.0.1:{server.server_port}/tests/bench/")
         browser.evaluate(START % tuple(sys.argv[1:]))
         if signal.sigwait(signals) == signal.SIGTERM:
-            browser.evaluate("client.close()")
+            browser.evaluate("client.close({ timeout: Infinity })")
 
 
 main()
