@@ -227,13 +227,18 @@ void StreamEnds::review_waiting() {
     for (const std::shared_ptr<StreamEnd>& end : std::exchange(waiting_, {})) {
         const StreamEnd::Attempts attempts = *std::exchange(end->record.attempts, std::nullopt);
         places_.give_back(attempts.caller.owner);
-        if (!end->is_waiting()) {
+        if (!end->is_waiting() || !end->can_repeat()) {
+            const std::string_view service = envelope::split_address(attempts.target.to).service;
+            const base::Error why = note_refused(
+                attempts.target, attempts.caller,
+                {of_.forwarder.table().service(service) == nullptr ? "no-route" : "no-instance",
+                 "its program has given up while it waited for an instance"});
+            if (end->is_waiting()) {
+                end->give_up(why);
+            }
             continue;
         }
-        const base::Result<void> chosen =
-            is_stopped_         ? shutting_down()
-            : end->can_repeat() ? choose(*end, attempts)
-                                : base::Error{"ECONNRESET", "the program has given up"};
+        const base::Result<void> chosen = is_stopped_ ? shutting_down() : choose(*end, attempts);
         if (chosen) {
             end->go_on();
         } else if (!wait_for_instance(*end, attempts, chosen.error())) {

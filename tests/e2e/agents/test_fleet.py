@@ -45,7 +45,8 @@ class Fleet(FleetMesh):
         self.assertNotIn("no way for streams", caller.text())
         self.has_forgotten_all()
         self.assertNotEqual(self.at("app", "connect", "web").returncode, 0)
-        self.assertRegex(self.at("hub", "doctor").stdout, "warning  app: 1 connection for web refused")
+        until(lambda: "warning  app: 1 connection for web refused" in self.at("hub", "doctor").stdout, PATIENCE,
+              "the finding", every=0.2)
 
     def findings_after_an_abandoned_dial(self, seconds_late):
         self.add_agent()

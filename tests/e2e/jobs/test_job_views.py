@@ -29,7 +29,7 @@ class JobViews(RelayedTestCase):
         until(lambda: listed() == list(rows), PATIENCE, f"the jobs {rows}", every=0.05)
 
     def test_a_pool_without_a_worker_is_set_shown_and_changed(self):
-        self.start("pool reruns=2")
+        self.start("pool reruns=2", has_wait=False)
         self.assertIn("refused: no-instance", self.mesh.jetway("caller", "explain", "render").stdout)
         self.assertRegex(self.jetway("policy", "render", "wait=10m", at="relay"), "pool wait=10m reruns=2 +relay")
         until(lambda: "wait=10m" in self.jetway("policy"), PATIENCE, "the policy")

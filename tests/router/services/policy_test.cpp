@@ -109,7 +109,7 @@ TEST_SUITE("balance.policy") {
               "`reruns` needs the policy `pool`, not `nearest`");
         CHECK_FALSE(parse_policy("random lost_after=1m", pool));
         const Policy waiting = *parse_policy("random wait=1m", pool);
-        CHECK(waiting.text() == "random wait=1m");
+        CHECK(waiting.text() == "random timeout=5s wait=1m");
         CHECK(waiting.wire_text().find("wait=") == std::string::npos);  // 0.5.0 would refuse that
         CHECK(*parse_policy(waiting.wire_text()) == waiting);
     }
