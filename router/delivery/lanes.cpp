@@ -260,15 +260,14 @@ void Lanes::drain(Lane& lane, base::Instant now) {
     const std::size_t bytes_before = lane.parked_bytes;
     Step step = Step::done;
     // An instance that works off its backlog has not ended yet.
-    const auto is_at_work = [this](const Outflow* flow) {
-        const MachineEntry* machine = table_.machine(flow->machine);
-        return flow->sent.first_from(1) <= flow->received && machine != nullptr &&
-               (machine->self || machine->is_sound());
-    };
-    if (!lane.parked.empty() && lane.patient_until != base::never && now < lane.patient_until &&
-        now < lane.parked.front().since + backlog_wait_max &&
-        std::ranges::any_of(lane.flows, is_at_work)) {
-        lane.patient_until = std::max(lane.patient_until, now + Availability::worker_timeout);
+    if (!lane.parked.empty() && now < lane.patient_until &&
+        now < lane.parked.front().since + backlog_wait_max) {
+        for (const Outflow* flow : lane.flows) {
+            if (flow->received > 0) {
+                lane.patient_until =
+                    std::max(lane.patient_until, flow->used_at + Availability::worker_timeout);
+            }
+        }
     }
     draining_ = &lane;
     while (!lane.parked.empty() && step == Step::done &&

@@ -189,7 +189,7 @@ class Of9d716e69(OfCf4f0be4):
         stored = (self.file(machine).parent / "handover").read_bytes()
         kept = msgpack.unpackb(stored, unicode_errors="surrogateescape")["kept_jobs"]  # bodies are stored as text
         attempts = kept["owned"]["attempts"] + kept["attempts"]["attempts"]
-        return {one["ticket"]["attempt"]: one["ticket"]["grant"] for one in attempts}
+        return {one["ticket"]["attempt"]: one["ticket"]["grant"] for _, one in attempts}
 
     def test_a_running_job_keeps_its_grant_and_runs_again_after_its_worker_has_gone(self):
         stored = self.grants("hub")
