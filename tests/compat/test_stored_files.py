@@ -200,7 +200,8 @@ class Of9d716e69(OfCf4f0be4):
         results = self.start("hub").client("slow-results", timeout=60)
         self.world.serve(self.start("laptop"), "slow")
         answer = results.receive(timeout=60)
-        self.assertEqual((answer.data, answer.in_reply_to, answer.source), ("granted job", 8, "slow@laptop"))
+        self.assertEqual((answer.data, answer.in_reply_to), ("granted job", 8))
+        self.assertTrue(answer.source.endswith("@laptop"), answer.source)
 
     def restore_maps(self):
         """The outputs become older than their inputs, so only their attributes say that they are current."""

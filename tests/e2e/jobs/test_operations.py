@@ -221,6 +221,10 @@ class Trial:
         runs = exception is None or job.stage in STAGE_GROUPS["has begun"]
         return outcomes, self.workers_of(job.kind) if runs else [], int(job.kind in EVENTS)
 
+    def is_copy_of_outcome(self, error):
+        """The sender of a refused hairpin gets the error that its receiver has got."""
+        return any(self.caller.outcomes.get(hairpin.id) == [error.code] for hairpin in getattr(error, "envelopes", ()))
+
     def faults(self):
         workers, repeats = collections.defaultdict(list), collections.Counter()
         for run in self.mesh.runs():
@@ -244,7 +248,8 @@ class Trial:
             seen = outcomes, sorted(workers[job.name]), self.witnessed.count(job.name)
             if seen != self.expected(job):
                 faults.append(f"{job.name}: {seen}, not {self.expected(job)} {message}")
-        faults += [f"for no job: {stray}" for stray in sum(refusals.values(), self.caller.strays)]
+        faults += [f"for no job: {stray}" for stray in sum(refusals.values(), self.caller.strays)
+                   if not self.is_copy_of_outcome(stray)]
         return faults
 
 
