@@ -46,10 +46,14 @@ class Problem(NamedTuple):
     error: JetwayError
 
 
-class Failed(NamedTuple):
-    """An event: these messages have failed, after their calls have ended."""
-    error: JetwayError
+class Failed(Problem):
+    """A problem with these messages, whose calls have ended."""
     messages: list[Kept]
+
+    def __new__(cls, error: JetwayError, messages: list[Kept]) -> Failed:
+        failed = super().__new__(cls, error)
+        failed.messages = messages
+        return failed
 
 
 class Note(NamedTuple):

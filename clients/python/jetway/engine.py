@@ -179,12 +179,12 @@ class Engine:
         if isinstance(event, Connected):
             self._log(logging.INFO, "connected", f"connected to the router as {event.address}")
             self._call_back(self._on_connect, event.address)
+        elif isinstance(event, Failed):
+            self._report_failed(event)
         elif isinstance(event, Problem):
             about = f" (to {event.error.destination})" if event.error.destination else ""
             self._log(logging.WARNING, f"problem {event.error.code}", f"{event.error}{about}")
             self._call_back(self._on_error, event.error)
-        elif isinstance(event, Failed):
-            self._report_failed(event)
         elif isinstance(event, Note):
             self._log(LEVELS[event.level], event.kind, event.text)
         elif isinstance(event, HangUp):

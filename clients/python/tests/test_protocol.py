@@ -9,7 +9,7 @@ import unittest
 import msgpack
 
 from jetway import protocol
-from jetway.protocol import Call, Connected, Core, Failed, GiveUp, HangUp, JetwayError, Job, Note, Problem, frame
+from jetway.protocol import Call, Connected, Core, GiveUp, HangUp, JetwayError, Job, Note, Problem, frame
 
 KINDS = {"HELLO": 1, "ENVELOPE": 2, "PING": 5, "PONG": 6, "ATTACH": 7, "DETACH": 8, "HOLD": 9, "RESUME": 10,
          "GOODBYE": 11, "ACK": 4, "CANCEL": 18, "WORK": 20, "RETURN": 21}
@@ -337,7 +337,7 @@ class Play:
             return f"give up {event.job.envelope.data}"
         if isinstance(event, Connected):
             return f"connected as {event.address}"
-        if isinstance(event, (Problem, Failed)):
+        if isinstance(event, Problem):
             return f"problem {event.error.code}"
         assert isinstance(event, (HangUp, Note)), event
         return "hang up" if isinstance(event, HangUp) else None
