@@ -363,6 +363,7 @@ class Joined(WithRelease):
             token = self.invite("late")
         self.stop("hub")
         self.old ^= {"hub"}
+        self._mesh.remove_wait()  # as docs/upgrading.md says for a downgrade
         self.start("hub")
         self.succeeds(self.join("late", token))
         self.start("late")
