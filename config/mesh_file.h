@@ -24,7 +24,7 @@ struct MeshFile {
     std::vector<Address> seeds;
     std::map<std::string, services::Policy, std::less<>> policies;
     std::optional<base::Duration> wait{};  // of the service `*`: it replaces `calls.wait`
-    bool restricts_policies = false;  // `policy_authors: owners`
+    bool restricts_policies = false;       // `policy_authors: owners`
     std::optional<std::vector<std::string>> state_readers{};
     // The shared settings. `written` says which of them the file has.
     MachineConfig settings;

@@ -48,11 +48,11 @@ public:
     struct Attempts {
         StreamTarget target;
         StreamCaller caller;
-        std::vector<std::uint64_t> tried{};    // instances; the last one is in use
-        std::shared_ptr<const void> chosen{};  // see ChosenInstance
-        bool awaits_route = false;             // its machine has had none since it was chosen
+        std::vector<std::uint64_t> tried{};       // instances; the last one is in use
+        std::shared_ptr<const void> chosen{};     // see ChosenInstance
+        bool awaits_route = false;                // its machine has had none since it was chosen
         base::Instant waits_until = base::never;  // from the time that it first found no instance
-        bool is_substitute = false;            // the target has named another instance as its first
+        bool is_substitute = false;  // the target has named another instance as its first
     };
 
     StreamEnd(Owner& owner, streams::Handler* program) : owner_(owner), program_(program) {}

@@ -37,8 +37,8 @@ struct Call {
     std::string service;   // of an answer: the service that gives it
     std::string asked_by;  // of an answer to a hairpin: the request's source
     std::shared_ptr<const std::pair<std::string, std::uint64_t>> answers;  // its flow and number
-    Value in_reply_to;     // of an answer
-    Trace trace;           // of an answer: for the error that replaces it if it is too large
+    Value in_reply_to;                                                     // of an answer
+    Trace trace;  // of an answer: for the error that replaces it if it is too large
     std::size_t fields = 0;
     Bytes rest;               // the other `fields` of the envelope, packed
     std::size_t batched = 0;  // unless it is 0, `rest` has so many whole frames instead (batch.h)
