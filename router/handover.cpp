@@ -56,6 +56,10 @@ namespace jetway::envelope {
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Fate, first, count, kind, error)
 }  // namespace jetway::envelope
 
+namespace jetway::router::topics {
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Handover, serial, counts, sessions)
+}  // namespace jetway::router::topics
+
 namespace jetway::router {
 
 // The names of these members are the keys of the format. The keys of protected calls are part of it,
@@ -157,6 +161,7 @@ std::string write_handover(const Handover& handover) {
     }
     all["delivery"] = handover.delivery;
     all["forgotten"] = handover.forgotten;
+    all["topics"] = handover.topics;
     std::string bytes;
     nlohmann::json::to_msgpack(all, bytes);
     return bytes;
@@ -189,6 +194,7 @@ std::optional<Handover> read_handover(const std::string& bytes) {
         }
         handover.delivery = all.value("delivery", StoredDelivery());
         handover.forgotten = all.value("forgotten", handover.forgotten);
+        handover.topics = all.value("topics", topics::Handover());
         return handover;
     } catch (const nlohmann::json::exception&) {
         return std::nullopt;

@@ -13,6 +13,7 @@
 #include "router/forwarding/transit.h"
 #include "router/jobs/job_keeper.h"
 #include "router/jobs/pool_jobs.h"
+#include "router/topics/handover.h"
 
 namespace jetway::router {
 
@@ -30,6 +31,7 @@ struct Handover {
     Confinement::Awaited awaited_answers{};
     StoredDelivery delivery{};
     std::vector<std::size_t> forgotten{};  // see RouteTable: calls wait for these services
+    topics::Handover topics{};
 };
 
 std::string write_handover(const Handover& handover);

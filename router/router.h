@@ -240,11 +240,8 @@ public:
         restart_.expect(names, now);
     }
     bool hand_over_clients(base::Instant now);
-    Handover take_handover(base::Instant now) { return restart_.take_handover(now); }
-    void take_over(Handover handover, base::Duration age, base::Instant now) {
-        begin_call(now);
-        restart_.take_over(std::move(handover), age, now);
-    }
+    Handover take_handover(base::Instant now);
+    void take_over(Handover handover, base::Duration age, base::Instant now);
 
     // Shutdown, first step: retracts all routes and refuses new connections.
     void begin_shutdown(base::Instant now);

@@ -6,7 +6,6 @@
 #include "router/control/service_requests.h"
 #include "router/control/work_survey.h"
 #include "router/router.h"
-#include "router/topics/report.h"
 
 namespace jetway::router {
 
@@ -28,23 +27,6 @@ Event event_of(services::ServiceChange::Cause cause) {
         default:
             return Event::registration;
     }
-}
-
-// Only this router has the messages of its own names. A feed with bytes under way has at least one.
-std::uint64_t unsent_topic_messages(const topics::Report& report, const std::string& machine) {
-    std::set<std::string_view> own;
-    for (const topics::Report::Published& one : report.published) {
-        if (one.machine == machine) {
-            own.insert(one.name);
-        }
-    }
-    std::uint64_t count = 0;
-    for (const topics::Report::Receiver& one : report.receivers) {
-        if (one.is_feed && own.contains(one.filter)) {
-            count += one.counts.waiting() + (one.unacknowledged > 0 ? 1 : 0);
-        }
-    }
-    return count;
 }
 
 }  // namespace
@@ -281,8 +263,7 @@ base::Result<base::Bytes> Router::respond(const ControlRequest& request) {
                                          services_.drains().keeps_relaying());
              },
          .waiting_jobs = farm_.pools().waiting() + farm_.jobs().answers().all().size(),
-         .unsent_topic_messages =
-             [this] { return unsent_topic_messages(topics_.report(), options_.machine); }});
+         .unsent_topic_messages = [this] { return topics_.unsent(); }});
 }
 
 base::Result<void> Router::ask_all(const std::vector<ControlRequest>& requests, const Arrival& who,

@@ -15,7 +15,10 @@ void Router::announce_stop(base::Instant now) {
 }
 
 bool Router::is_quiet(base::Duration quiet, base::Instant now) const {
-    return !forwarder_.has_envelopes_under_way() && !tunnels_.has_unacknowledged() &&
+    const topics::Unsent unsent = topics_.unsent();
+    return unsent.for_clients == 0 && unsent.since == base::never &&
+           (!unsent.has_new_name || peering_.neighbours().size() == 0) &&
+           !forwarder_.has_envelopes_under_way() && !tunnels_.has_unacknowledged() &&
            !direct_paths_.has_closing_link() &&
            std::ranges::count(stream_ends_.uses(), StreamUse::Purpose::call, &StreamUse::purpose) ==
                0 &&
@@ -40,7 +43,21 @@ bool Router::hand_over_clients(base::Instant now) {
     }
     forwarder_.flow().held().stop();
     return has_passed_on && !has_stalled_link && forwarder_.flow().held().waiting() == 0 &&
-           !tunnels_.has_unacknowledged();
+           !tunnels_.has_unacknowledged() && topics_.unsent().since == base::never;
+}
+
+Handover Router::take_handover(base::Instant now) {
+    Handover handover = restart_.take_handover(now);
+    handover.topics = topics_.hand_over();
+    return handover;
+}
+
+void Router::take_over(Handover handover, base::Duration age, base::Instant now) {
+    begin_call(now);
+    if (handover.machine == options_.machine) {
+        topics_.take_over(std::move(handover.topics), handover.incarnation);
+    }
+    restart_.take_over(std::move(handover), age, now);
 }
 
 void Router::begin_shutdown(base::Instant now) {

@@ -25,6 +25,7 @@ struct PublishOptions {
     std::string from;
     std::uint64_t count = 1;
     bool has_lines = false;
+    bool ends_value = false;
 };
 
 // Publishes in batches, and lets the router confirm each one. It takes no more input while many are
@@ -126,7 +127,7 @@ private:
     }
 
     void publish(const base::Bytes& data) {
-        if (const base::Result<void> taken = client_.publish(options_.topic, data); !taken) {
+        if (const base::Result<void> taken = client_.publish(options_.topic, options_.ends_value ? std::nullopt : std::optional<base::ByteView>(data)); !taken) {
             return on_failure(taken.error());
         }
         has_batch_ = true;
@@ -227,7 +228,7 @@ int run_publish(const PublishOptions& options) {
         return publish_from_service(options);
     }
     const base::Result<base::Bytes> data =
-        options.has_lines ? base::Result(base::Bytes()) : read_payload(options.payload);
+        options.has_lines || options.ends_value ? base::Result(base::Bytes()) : read_payload(options.payload);
     if (!data) {
         return fail("nothing published", data.error());
     }
@@ -254,6 +255,7 @@ void add_publish(CLI::App& verb, Context& context) {
         "  jetway publish temp/kitchen 21.5 --json-data\n"
         "  jetway publish video/door --file frame.jpg --raw\n"
         "  tail -f app.log | jetway publish logs/app --lines\n"
+        "  jetway publish order/17 --end\n"
         "  jetway publish video/door --from rendered");
     const auto options = std::make_shared<PublishOptions>();
     verb.add_option("TOPIC", options->topic, "a name, and any number of /part")
@@ -272,6 +274,8 @@ void add_publish(CLI::App& verb, Context& context) {
         ->type_name("SERVICE")
         ->check(service_name_check())
         ->excludes("DATA", "--file", "--count", "--lines", "--json-data", "--raw");
+    verb.add_flag("--end", options->ends_value, "end the topic's current value on this machine")
+        ->excludes("DATA", "--file", "--count", "--lines", "--json-data", "--raw", "--from");
     add_router_options(verb, options->router);
     verb.callback([options, &context] { context.exit_code = run_publish(*options); });
 }

@@ -46,7 +46,9 @@ std::string progress_text(const Json& answer, bool has_ages) {
             text += (text.empty() ? "" : ", ") + text_at(service, "name") + " (" + details + ")";
         }
     }
-    return text.empty() ? "(waiting for envelopes that may still arrive)" : text;
+    return !text.empty() ? text
+           : flag_at(answer, "done") ? "(waiting for subscribers to get published messages)"
+                                     : "(waiting for envelopes that may still arrive)";
 }
 
 // What a stop of the drained router would still break.
@@ -122,7 +124,8 @@ public:
     explicit DrainCommand(DrainOptions options) : options_(std::move(options)) {}
 
     void start(Host& host) override {
-        deadline_ = host.now() + host.timeout();
+        began_ = host.now();
+        deadline_ = began_ + host.timeout();
         Json args;
         if (options_.service.empty()) {
             args["all"] = true;
@@ -160,7 +163,8 @@ public:
                 services_.insert(text_at(service, "name"));
             }
         }
-        if (options_.undo || is_drained(*answer, options_.service)) {
+        const bool has_no_work = is_drained(*answer, options_.service);
+        if (options_.undo || (has_no_work && !awaits_topics(*answer, host.now()))) {
             const std::vector<std::string> warnings = options_.undo || !options_.service.empty()
                                                           ? std::vector<std::string>()
                                                           : warnings_of(*answer, machine);
@@ -174,7 +178,7 @@ public:
             return options_.undo ? host.finish() : check_.start(host, services_);
         }
         const std::string progress = printable(progress_text(*answer, true));
-        if (host.now() >= deadline_) {
+        if (host.now() >= deadline_ && !has_no_work) {
             host.fail(about, {"timeout", "not drained in time: " + progress +
                                              "; it goes on draining until `undrain`"});
             return;
@@ -195,6 +199,12 @@ public:
 
 private:
     std::string name() const { return options_.undo ? "undrain" : "drain"; }
+
+    // Programs go on publishing, so only the messages from before the command are waited for.
+    bool awaits_topics(const Json& answer, base::Instant now) const {
+        const std::chrono::milliseconds age(number_at(answer, "oldestTopicMessageMs"));
+        return options_.service.empty() && now < deadline_ && age > now - began_;
+    }
 
     void ask(Host& host, Json args) {
         host.ask({.name = name(),
@@ -221,6 +231,7 @@ private:
     std::set<std::string> services_;  // of all answers, since the last one lacks detached services
     InstanceCheck check_;
     std::string last_progress_;
+    base::Instant began_{};
     base::Instant next_progress_{};
     base::Instant next_ = base::never;
     base::Instant deadline_ = base::never;

@@ -266,6 +266,7 @@ Json drain_state(const ServicesNow& here) {
         }
         groups = here.neighbour_groups();
     }
+    const topics::Unsent unsent = here.unsent_topic_messages();
     return {{"schema", "jetway.drain/1"},
             {"machineId", here.machine},
             {"all", drains.all() != nullptr},
@@ -273,7 +274,8 @@ Json drain_state(const ServicesNow& here) {
             {"services", std::move(rows)},
             {"outgoingStreams", here.outgoing_streams()},
             {"waitingJobs", here.waiting_jobs},
-            {"unsentTopicMessages", here.unsent_topic_messages()},
+            {"unsentTopicMessages", unsent.in_feeds},
+            {"oldestTopicMessageMs", base::to_microseconds(here.now - std::min(here.now, unsent.since)) / 1'000},
             {"keepsRelaying", drains.keeps_relaying()},
             {"separated", groups.size() > 1 ? Json(groups) : Json::array()}};
 }

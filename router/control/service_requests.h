@@ -14,6 +14,7 @@
 #include "router/services/local_services.h"
 #include "router/table/reachability.h"
 #include "router/table/route_table.h"
+#include "router/topics/topics.h"
 
 namespace jetway::router {
 
@@ -47,7 +48,7 @@ struct ServicesNow {
     std::function<std::size_t()> outgoing_streams;
     std::function<std::vector<std::vector<std::string>>()> neighbour_groups;
     std::size_t waiting_jobs = 0;  // of pools, at this router
-    std::function<std::uint64_t()> unsent_topic_messages;
+    std::function<topics::Unsent()> unsent_topic_messages;
 };
 // `changed` is the result of change_services().
 base::Bytes answer_service_request(const ControlRequest& request,

@@ -27,11 +27,19 @@ public:
         tell_drops();
         continue_scans();
         stream.flush();
+        while (!unconfirmed_.empty() && unconfirmed_.front().end <= stream.acknowledged()) {
+            unconfirmed_.pop_front();
+        }
         for (std::size_t room = 0; queue.front() != nullptr && (room = room_for_more()) > 0;) {
             reserve_for(room);
+            const base::Instant since = queue.front()->since;
             do {
+                if (!is_latest_ && readers_.size() > 1) {
+                    queue.take_turns();
+                }
                 write_next();
             } while (queue.front() != nullptr && !stream.is_busy() && stream.unflushed() < room);
+            unconfirmed_.push_back({stream.written(), since});
             stream.flush();
         }
         if (stream.ended) {
@@ -41,9 +49,30 @@ public:
 
     void end_reader(Reader& reader, const base::Error& why) override { refuse(reader.id, why); }
 
+    void retire_reader(Reader& reader, const base::Error& why) override {
+        if (is_latest_) {
+            return end_reader(reader, why);
+        }
+        queue.push_marker(reader.id, 0);
+        retired_.emplace(reader.id, why);
+        reader.detach();
+        wake();
+    }
+
+    // When the oldest message came that the peer doesn't have yet.
+    base::Instant unsent_since() const {
+        return std::min(unconfirmed_.empty() ? base::never : unconfirmed_.front().since,
+                        queue.front() == nullptr ? base::never : queue.front()->since);
+    }
+
     FeedStream stream;
 
 private:
+    struct Batch {
+        std::uint64_t end = 0;  // in the stream
+        base::Instant since;
+    };
+
     // A value can't be replaced once it is in the stream. So the next one is chosen only when the
     // line is about to fall idle.
     std::size_t room_for_more() const {
@@ -75,7 +104,9 @@ private:
             return;
         }
         if (!entry.message) {
-            if (reader->on_marker_taken(entry.missed)) {
+            if (const auto retired = retired_.extract(entry.reader)) {
+                refuse(entry.reader, retired.mapped());
+            } else if (reader->on_marker_taken(entry.missed)) {
                 stream.write(
                     {.verb = Record::Verb::horizon, .want = entry.reader, .number = entry.missed});
             }
@@ -127,6 +158,7 @@ private:
 
     void on_record(const Record& record) {
         if (record.verb == Record::Verb::cancel) {
+            retired_.erase(record.want);
             cancel_reader(record.want);
         } else if (record.verb == Record::Verb::want) {
             if (const base::Result<void> taken = take_want(record); !taken) {
@@ -187,6 +219,8 @@ private:
     base::Instant accepted_at_ = context_.now;
     base::Instant first_wants_at_ = base::never;
     Record record_{.verb = Record::Verb::message};
+    std::deque<Batch> unconfirmed_;
+    std::map<ReaderId, base::Error> retired_;  // each has a marker behind its last message
 };
 
 void FeedOutlets::accept(const StreamTransport::Asked& asked,
@@ -233,6 +267,7 @@ void FeedOutlets::report(Report& to) const {
         row.filter = outlet->stream.key.name;
         row.is_feed = true;
         row.unacknowledged = outlet->stream.progress().unacknowledged;
+        row.unsent_since = outlet->unsent_since();
     }
 }
 

@@ -159,6 +159,7 @@ void FeedStream::send_buffer() {
 
 void FeedStream::send(base::ByteView bytes, const std::shared_ptr<base::Bytes>& owner) {
     context_.transport.note_use(key.peer, bytes.size());
+    sent_ += bytes.size();
     streams_.send(stream_, bytes, &owner);
 }
 

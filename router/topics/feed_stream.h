@@ -47,6 +47,9 @@ public:
     void reserve(std::size_t bytes) { buffer_.reserve(bytes); }
     std::size_t unflushed() const { return buffer_.size(); }
     streams::Streams::Progress progress() const { return streams_.progress(stream_); }
+    // Positions in the stream. `written` includes the bytes that wait for flush().
+    std::uint64_t written() const { return sent_ + large_rest_.size() + buffer_.size(); }
+    std::uint64_t acknowledged() const { return sent_ - std::min<std::uint64_t>(sent_, progress().unacknowledged); }
     // How many bytes flush() would pass on now.
     std::size_t room() const;
 
@@ -77,6 +80,7 @@ private:
     MessagePtr large_;  // a message that has been begun; `buffer_` follows it
     base::ByteView large_rest_;
     base::Bytes buffer_;
+    std::uint64_t sent_ = 0;
 };
 
 }  // namespace jetway::router::topics

@@ -42,8 +42,12 @@ Reader::Reader(Outlet& to, ReaderId number, std::shared_ptr<Flow> from, const St
       start_(start),
       lease_(std::move(lease)),
       place_(flow->readers.insert(flow->readers.end(), this)),
-      is_resumed_(!to.is_feed && start.incarnation != 0) {
-    highest_sent_ = start_.after = start.incarnation == flow->incarnation ? start.after : 0;
+      is_resumed_(!to.is_feed && start.incarnation != 0),
+      may_know_lost_counts_(is_resumed_ && !flow->interest.is_latest && !flow->continues(start)) {
+    // Only the source itself is sure that its serials go on from those of its predecessor.
+    const bool is_own = flow->interest.source == to.context().options.machine;
+    const bool is_valid = is_own ? flow->continues(start) : start.incarnation == flow->incarnation;
+    highest_sent_ = start_.after = is_valid ? start.after : 0;
 }
 
 std::size_t Reader::replay_log() {
@@ -85,7 +89,8 @@ Missed Reader::missed_before(const Stamp& stamp, Missed carried) {
     }
     const bool is_owed_all = start_.after != 0
                                  ? stamp.first > start_.after
-                                 : start_.at <= flow->store->began_at || carried == stamp.count - 1;
+                                 : (start_.at <= flow->store->began_at && stamp.first > flow->store->inherited_serial) ||
+                                       carried == stamp.count - 1;
     return is_owed_all && stamp.previous < first_serial_ ? stamp.count - 1 : missed_unknown;
 }
 
@@ -96,9 +101,8 @@ void Reader::on_message(const MessagePtr& message, Missed missed) {
     }
     missed = missed_before(message->stamp, missed);
     missed = may_follow_lost_count(*message) ? missed_unknown : missed;
-    // A count begins anew after a restart, and the client may know the topic from before.
     const bool is_first = add_missed(missed, 1) >= message->stamp.count;
-    outlet.queue.push(message, id, is_resumed_ && is_first ? missed_unknown : missed);
+    outlet.queue.push(message, id, may_know_lost_counts_ && is_first ? missed_unknown : missed);
     outlet.wake();
 }
 
@@ -114,7 +118,8 @@ void Reader::on_gone(const MessagePtr& gone, const MessagePtr& last_value) {
     outlet.wake();
 }
 
-void Reader::on_source_restarted() {
+void Reader::on_source_restarted(bool has_kept_counts) {
+    may_know_lost_counts_ |= is_resumed_ && !flow->interest.is_latest && !has_kept_counts;
     start_.after = highest_sent_ = 0;
     has_gap_ = false;
     seen_since_gap_.reset();

@@ -44,9 +44,16 @@ public:
     void deliver_gone(const MessagePtr& gone, const MessagePtr& last_value);
     void set_horizon(std::uint64_t serial);
 
+    // True if the source's counts go on from those that led to this position.
+    bool continues(const Start& position) const {
+        return position.incarnation == incarnation ||
+               (position.incarnation == predecessor && position.after >= lasting_serial_min);
+    }
+
     const Interest interest;
     const std::shared_ptr<Store> store;
     std::uint64_t incarnation = 0;
+    std::uint64_t predecessor = 0;  // the incarnation before it, if that has stopped gracefully
     std::uint64_t horizon = 0;  // 0 until it has all current values
     bool is_forbidden = false;  // by its source
     std::list<Reader*> readers;
@@ -58,14 +65,21 @@ public:
            Quota::Lease lease);
     Reader(const Reader&) = delete;
     Reader& operator=(const Reader&) = delete;
-    ~Reader() { flow->readers.erase(place_); }
+    ~Reader() { detach(); }
+
+    // It gets nothing more from its flow.
+    void detach() {
+        if (place_) {
+            flow->readers.erase(*std::exchange(place_, std::nullopt));
+        }
+    }
 
     // Both return about how many stored messages they had to look at.
     std::size_t replay_log();
     std::size_t on_horizon();
     void on_message(const MessagePtr& message, Missed missed);
     void on_gone(const MessagePtr& gone, const MessagePtr& last_value);
-    void on_source_restarted();
+    void on_source_restarted(bool has_kept_counts);
 
     // Queues the next current value. Returns false if there is none.
     bool scan();
@@ -95,11 +109,12 @@ private:
 
     Start start_;
     Quota::Lease lease_;
-    std::list<Reader*>::iterator place_;
+    std::optional<std::list<Reader*>::iterator> place_;
     std::uint64_t highest_sent_ = 0;
     bool is_resumed_;  // its client has had messages that this router doesn't know
 
     // Without `latest`.
+    bool may_know_lost_counts_;  // its client has had messages whose counts have ended with a router
     std::uint64_t first_serial_ = 0;
     std::uint64_t lost_serial_ = 0;
     bool has_gap_ = false;
@@ -130,6 +145,8 @@ public:
                                           const Start& start);
     // Destroys the reader, and perhaps its flow.
     virtual void end_reader(Reader& reader, const base::Error& why) = 0;
+    // The same, but the messages that it has queued are sent first.
+    virtual void retire_reader(Reader& reader, const base::Error& why) { end_reader(reader, why); }
     virtual void on_forbidden(Reader& /*reader*/, const base::Error& /*why*/) {}
 
     Context& context() const { return context_; }

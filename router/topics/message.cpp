@@ -1,6 +1,7 @@
 #include "router/topics/message.h"
 
 #include <algorithm>
+#include <functional>
 #include <utility>
 #include <vector>
 
@@ -12,7 +13,12 @@ constexpr std::size_t allocation_overhead = 48;
 constexpr std::size_t value_entry_bytes = 80;
 
 // The most that each one may keep, so that the sum is within `limit`.
-std::size_t fair_level(std::vector<std::size_t> amounts, std::size_t limit) {
+std::size_t fair_level(const auto& holders, const auto& bytes_of, std::size_t limit) {
+    std::vector<std::size_t> amounts;
+    amounts.reserve(holders.size());
+    for (const auto& [key, holder] : holders) {
+        amounts.push_back(bytes_of(holder));
+    }
     std::ranges::sort(amounts);
     for (std::size_t i = 0; i < amounts.size(); ++i) {
         if (const std::size_t level = limit / (amounts.size() - i); amounts[i] > level) {
@@ -42,6 +48,7 @@ Message::Message(Memory& memory, std::shared_ptr<const Origin> from, const Stamp
                  std::string_view topic, std::optional<base::ByteView> data)
     : origin(std::move(from)),
       stamp(numbers),
+      is_repeat(numbers.count == 0),
       memory_(&memory),
       older_(memory.newest_),
       topic_size_(static_cast<std::uint16_t>(topic.size())),
@@ -119,25 +126,22 @@ Shares::Owner& Shares::owner_of(const Message& message) {
 
 void Shares::add(const Message& message, std::size_t bytes) {
     Owner& owner = owner_of(message);
-    owner.publishers[message.stamp.publisher] += bytes;
+    Publisher& publisher = owner.publishers[message.stamp.publisher];
+    publisher.topics[std::hash<std::string_view>()(message.topic())] += bytes;
+    publisher.bytes += bytes;
     owner.bytes += bytes;
     total_ += bytes;
 }
 
 void Shares::limit_to(std::size_t bytes) {
     limit_ = bytes;
-    std::vector<std::size_t> amounts;
-    amounts.reserve(owners_.size());
-    for (const auto& [name, owner] : owners_) {
-        amounts.push_back(owner.bytes);
-    }
-    const std::size_t level = fair_level(amounts, bytes);
+    const auto bytes_of = [](const auto& one) { return one.bytes; };
+    const std::size_t level = fair_level(owners_, bytes_of, bytes);
     for (auto& [name, owner] : owners_) {
-        amounts.clear();
-        for (const auto& [publisher, amount] : owner.publishers) {
-            amounts.push_back(amount);
+        owner.level = fair_level(owner.publishers, bytes_of, level);
+        for (auto& [number, publisher] : owner.publishers) {
+            publisher.level = fair_level(publisher.topics, std::identity(), owner.level);
         }
-        owner.level = fair_level(amounts, level);
     }
 }
 
@@ -146,11 +150,13 @@ bool Shares::gives_up(const Message& message, std::size_t bytes) {
         return false;
     }
     Owner& owner = owner_of(message);
-    std::size_t& kept = owner.publishers[message.stamp.publisher];
-    if (kept <= owner.level) {
+    Publisher& publisher = owner.publishers[message.stamp.publisher];
+    std::size_t& kept = publisher.topics[std::hash<std::string_view>()(message.topic())];
+    if (publisher.bytes <= owner.level || kept <= publisher.level) {
         return false;
     }
     kept -= bytes;
+    publisher.bytes -= bytes;
     total_ -= bytes;
     return true;
 }
@@ -181,16 +187,17 @@ bool Memory::has_too_many_values(std::size_t limit) const {
 
 void Memory::evict(std::size_t limit) {
     using Use = Message::Use;
-    Shares current;
-    Shares last;
-    Shares history;
+    std::map<Use, Shares> shares;
     for (const Message* one = oldest_; one != nullptr; one = one->newer_) {
-        const Use use = one->use();
-        (use == Use::current ? current : use == Use::last ? last : history).add(*one, one->weight_);
+        shares[one->use()].add(*one, one->weight_);
     }
-    std::size_t room = limit / 8 * 7 - limit_use(Use::current, current, limit / 4 * 3);
-    room -= limit_use(Use::last, last, room - limit / 16);
-    limit_use(Use::history, history, room);
+    const auto keep = [&](Use use, std::size_t bytes) { return limit_use(use, shares[use], bytes); };
+    const std::size_t for_values = limit / 4 * 3;
+    const std::size_t unwatched = keep(
+        Use::current, for_values - std::min(shares[Use::watched].total(), for_values - limit / 8));
+    std::size_t room = limit / 8 * 7 - unwatched - keep(Use::watched, for_values - unwatched);
+    room -= keep(Use::last, room - limit / 16);
+    keep(Use::history, room);
 }
 
 }  // namespace jetway::router::topics

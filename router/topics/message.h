@@ -1,6 +1,6 @@
 // Message: one published value, or the news that a value is gone. All stores and queues share it.
 // Memory: counts the bytes of all messages, and chooses which ones to evict.
-// Shares: chooses among publishers, so that only those who have the most lose messages.
+// Shares: chooses among publishers and topics, so that only those who have the most lose messages.
 #pragma once
 
 #include <algorithm>
@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <unordered_map>
 
 #include "base/bytes.h"
 #include "base/time.h"
@@ -38,12 +39,18 @@ struct Stamp {
     std::uint64_t publisher = 0;
 };
 
+// A router's serials go on from those of a predecessor that has stopped gracefully, and otherwise from
+// a random number above this one. So `first` identifies a count in all incarnations. Routers of 0.5.0
+// begin at 1.
+inline constexpr std::uint64_t lasting_serial_min = std::uint64_t{1} << 30U;
+
 class Memory;
 
 class Message {
 public:
     enum class Use : std::uint8_t {
-        current,  // it is a topic's newest value
+        watched,  // it is a topic's newest value, and a reader with `latest` has that topic
+        current,  // it is the newest value of another topic
         last,     // it says that a value is gone, or it is that value
         history,
     };
@@ -76,12 +83,18 @@ public:
     void release(std::size_t bytes);
     void hold_as_current();
     void release_as_current(bool is_last);
-    Use use() const { return stores_ > 0 ? Use::current : is_last_ ? Use::last : Use::history; }
+    Use use() const {
+        return stores_ > 0 ? (is_watched ? Use::watched : Use::current)
+               : is_last_  ? Use::last
+                           : Use::history;
+    }
     // Holders must let go of an evicted message.
     bool is_evicted() const { return memory_ == nullptr; }
 
     std::shared_ptr<const Origin> origin;
     Stamp stamp;
+    bool is_repeat = false;  // a restored value, which counts as no new message
+    bool is_watched = true;  // Publications corrects it for its own values before an eviction
 
 private:
     friend class Memory;
@@ -105,7 +118,7 @@ inline std::size_t widened_for(std::size_t largest_message, std::size_t bytes_ma
     return std::max(bytes_max, 3 * largest_message);
 }
 
-// Max-min fairness, first among owners, and then among each one's publishers.
+// Max-min fairness among owners, then among each one's publishers, and then among each one's topics.
 class Shares {
 public:
     void add(const Message& message, std::size_t bytes);
@@ -116,8 +129,13 @@ public:
     bool gives_up(const Message& message, std::size_t bytes);
 
 private:
+    struct Publisher {
+        std::unordered_map<std::size_t, std::size_t> topics;  // bytes, by the topic's hash
+        std::size_t bytes = 0;
+        std::size_t level = 0;  // what each topic may keep
+    };
     struct Owner {
-        std::map<std::uint64_t, std::size_t> publishers;
+        std::map<std::uint64_t, Publisher> publishers;
         std::size_t bytes = 0;
         std::size_t level = 0;  // what each publisher may keep
     };
@@ -141,7 +159,8 @@ public:
     // True if evict() would take current values.
     bool has_too_many_values(std::size_t limit) const;
     // Marks messages as evicted, until an eighth of the limit is free. Current values may keep three
-    // quarters. This visits every message, and the free eighth makes that rare.
+    // quarters, and unwatched ones give way to watched ones until they have an eighth. This visits
+    // every message, and the free eighth makes that rare.
     void evict(std::size_t limit);
 
 private:

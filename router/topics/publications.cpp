@@ -1,5 +1,6 @@
 #include "router/topics/publications.h"
 
+#include "base/random.h"
 #include "envelope/address.h"
 #include "envelope/packer.h"
 #include "router/topics/feed_records.h"
@@ -10,6 +11,10 @@ namespace jetway::router::topics {
 namespace {
 
 constexpr std::size_t published_names_max = 4'096;
+constexpr std::size_t unconfirmed_bytes_max = std::size_t{256} << 10U;
+constexpr std::size_t handed_over_bytes_max = std::size_t{8} << 20U;
+// A client sends what it has kept within this time after its reconnect.
+constexpr base::Duration resumption_time = std::chrono::seconds(1);
 
 base::Error bad_topic() {
     return {"bad-topic",
@@ -26,6 +31,7 @@ public:
           name_(name),
           place_(name.flows.emplace(prefix_of(filter), this)) {
         incarnation = all.context_.options.incarnation;
+        predecessor = all.predecessor_;
         horizon = all.serial_;
     }
     ~OwnFlow() override {
@@ -41,6 +47,12 @@ private:
     Name& name_;
     FlowsByPrefix::iterator place_;
 };
+
+Publications::Publications(Context& context)
+    : context_(context),
+      began_at_(context.now),
+      serial_(lasting_serial_min +
+              base::Random(context.options.incarnation).below(lasting_serial_min)) {}
 
 std::shared_ptr<Flow> Publications::flow(const std::string& filter, bool is_latest) {
     Name& name = names_[std::string(name_of(filter))];
@@ -102,6 +114,7 @@ base::Result<Publications::Name*> Publications::admit(const Connection& client,
         Name& added = names_[std::string(name)];
         added.catalog_entry = std::move(entry);
         added.store->began_at = context_.now;
+        added.store->inherited_serial = inherited_.serial;
         has_new_names_ = true;
     }
     Name& admitted = names_.find(name)->second;
@@ -110,25 +123,74 @@ base::Result<Publications::Name*> Publications::admit(const Connection& client,
     return &admitted;
 }
 
-void Publications::publish(Connection& client, envelope::Cursor pairs, bool is_restored) {
+Publications::Publisher& Publications::publisher_of(const Connection& client, bool is_numbered) {
     Publisher& publisher = publishers_[client.terminal.id()];
-    if (publisher.number == 0) {
-        publisher.number = ++publisher_count_;
-        publisher.origin = std::make_shared<const Origin>(
-            Origin{context_.options.machine, context_.options.incarnation, client.owner});
-        // The client has given its former connection up, which this router may not have noticed yet.
-        const auto is_former = [&](const auto& one) {
-            const Connection* other = context_.connections.find(one.first);
-            return other != nullptr && other != &client && other->session == client.session &&
-                   other->owner == client.owner;
-        };
-        if (const auto former = is_restored && !client.session.empty()
-                                    ? std::ranges::find_if(publishers_, is_former)
-                                    : publishers_.end();
-            former != publishers_.end()) {
-            on_client_ended(former->first);
-        }
+    if (publisher.number != 0) {
+        return publisher;
     }
+    const PublisherSessions::Key key{client.owner, client.session};
+    publisher.is_known = sessions_.has(key);
+    // The client has given its former connection up, which this router may not have noticed yet.
+    if (const auto former = publisher.is_known
+                                ? std::ranges::find_if(publishers_, [&](const auto& one) { return one.second.key == key; })
+                                : publishers_.end();
+        former != publishers_.end()) {
+        on_client_ended(former->first);
+    }
+    publisher.number = ++publisher_count_;
+    publisher.origin = std::make_shared<const Origin>(
+        Origin{context_.options.machine, context_.options.incarnation, client.owner});
+    publisher.key = key;
+    publisher.session = sessions_.open(key);
+    if (publisher.is_known && !is_numbered) {
+        note_loss(publisher);
+    }
+    return publisher;
+}
+
+void Publications::note_loss(Publisher& publisher) {
+    publisher.session->doubted_serial = serial_;
+    publisher.doubts_until = context_.now + resumption_time;
+}
+
+void Publications::number_from(Connection& client, std::uint64_t number, bool is_repeated) {
+    Publisher& publisher = publisher_of(client, true);
+    std::uint64_t& taken = publisher.session->taken;
+    publisher.skips_repeats = is_repeated && !publisher.is_known;
+    // A young router has forgotten no session, and subscribers know that its predecessor was killed.
+    const bool may_have_forgotten = began_at_ + PublisherSessions::kept_for <= context_.now;
+    if (number > taken + 1 || publisher.skips_repeats) {
+        if (publisher.is_known || may_have_forgotten) {
+            note_loss(publisher);
+        }
+        taken = number - 1;
+    }
+    publisher.is_known = publisher.is_known || !is_repeated;
+    publisher.next = number;
+}
+
+bool Publications::is_new_message(Publisher& publisher, std::size_t bytes) {
+    if (publisher.next == 0) {
+        return true;
+    }
+    publisher.unconfirmed_bytes += bytes;
+    const std::uint64_t number = publisher.next++;
+    std::uint64_t& taken = publisher.session->taken;
+    return std::exchange(taken, std::max(taken, number)) < number && !publisher.skips_repeats;
+}
+
+void Publications::confirm(Connection& client, Publisher& publisher) {
+    publisher.unconfirmed_bytes = 0;
+    if (const std::uint64_t taken = publisher.session->taken;
+        publisher.next != 0 && std::exchange(publisher.confirmed, taken) != taken) {
+        base::Bytes body;
+        envelope::Packer(body).array(2).text("taken").number(taken);
+        context_.tell(client, body);
+    }
+}
+
+void Publications::publish(Connection& client, envelope::Cursor pairs, bool is_restored) {
+    Publisher& publisher = publisher_of(client, false);
     std::map<std::string_view, std::pair<base::Error, std::uint64_t>> refused;
     while (!pairs.at_end() && refused.size() < published_names_max) {
         std::string_view topic;
@@ -136,6 +198,9 @@ void Publications::publish(Connection& client, envelope::Cursor pairs, bool is_r
         if (!pairs.read_text(topic) || !pairs.read_binary(data)) {
             refuse(client, name_of(topic), {"bad-envelope", "a message is a str and a bin"}, 1);
             break;
+        }
+        if (!is_restored && !is_new_message(publisher, topic.size() + data.size())) {
+            continue;
         }
         const base::Result<Name*> name = admit(client, publisher, name_of(topic));
         if (const base::Result<void> added =
@@ -147,6 +212,24 @@ void Publications::publish(Connection& client, envelope::Cursor pairs, bool is_r
     for (const auto& [name, refusal] : refused) {
         refuse(client, name, refusal.first, refusal.second);
     }
+    if (publisher.unconfirmed_bytes >= unconfirmed_bytes_max) {
+        confirm(client, publisher);
+    }
+}
+
+// The stamp of the topic's last published message, also from before a graceful restart.
+Stamp Publications::last_stamp(const Values::Value* known, std::string_view topic) {
+    if (known != nullptr) {
+        Stamp stamp = known->message->stamp;
+        stamp.serial = known->message->is_repeat && stamp.count > 0 ? stamp.previous : stamp.serial;
+        return stamp;
+    }
+    const auto found = inherited_.counts.find(topic);
+    if (found == inherited_.counts.end()) {
+        return {};
+    }
+    const auto [serial, first, count] = inherited_.counts.extract(found).mapped();
+    return {.serial = serial, .first = first, .count = count};
 }
 
 base::Result<void> Publications::add(Name& name, const Publisher& publisher, std::string_view topic,
@@ -162,33 +245,47 @@ base::Result<void> Publications::add(Name& name, const Publisher& publisher, std
             "too-large",
             "a message must fit into limits.max_frame, and into half of limits.topics"};
     }
-    Stamp stamp{serial_ + 1, 0, serial_ + 1, is_restored ? 0U : 1U, publisher.number};
-    if (known != nullptr) {
+    if (data.empty() && publisher.next != 0) {
+        inherited_.counts.erase(std::string(topic));
+        if (known != nullptr) {
+            end_values(name, {name.store->values.take(*known)});
+        }
+        return {};
+    }
+    if (is_restored && known != nullptr) {
         Stamp& before = known->message->stamp;
-        if (is_restored && std::ranges::equal(known->message->data(), data)) {
+        if (std::ranges::equal(known->message->data(), data)) {
             before.publisher = publisher.number;
             return {};
         }
-        if (is_restored && name.publishers.at(before.publisher) == base::never) {
+        if (name.publishers.at(before.publisher) == base::never) {
             return {};  // another client's value is probably newer
         }
-        stamp.previous = before.serial;
-        stamp.first = before.first;
-        stamp.count = before.count + 1;
     }
+    // After a loss that nobody could count, the topic's count begins anew.
+    const Stamp last = last_stamp(known, topic);
+    std::uint64_t& doubted_serial = publisher.session->doubted_serial;
+    const bool is_after_loss =
+        last.serial != 0 ? last.serial <= doubted_serial : context_.now < publisher.doubts_until;
+    const bool goes_on = last.serial != 0 && !is_after_loss;
     ++serial_;
+    const Stamp stamp{serial_, last.serial, goes_on ? last.first : serial_,
+                      (goes_on ? last.count : 0) + (is_restored ? 0 : 1), publisher.number};
+    const Missed missed = is_after_loss ? missed_unknown : 0;
+    doubted_serial = is_after_loss && is_restored ? serial_ : doubted_serial;
     const auto message =
         std::make_shared<Message>(context_.memory, publisher.origin, stamp, topic, data);
-    name.store->values.set(known, message, context_.now);
+    message->is_repeat = is_restored;
+    name.store->values.set(known, message, goes_on ? base::Instant::min() : context_.now);
     if (!is_restored) {
-        name.store->log.add({message, 0, context_.now}, options.terminal.queue);
+        name.store->log.add({message, missed, context_.now}, options.terminal.queue);
         ++context_.counters.published;
         ++name.messages;
         name.bytes += data.size();
     }
     for_each_match(name, topic, [&](Flow& flow) {
         if (flow.interest.is_latest || !is_restored) {
-            flow.deliver(message, 0);
+            flow.deliver(message, missed);
         }
     });
     return {};
@@ -205,6 +302,7 @@ void Publications::refuse(Connection& client, std::string_view name, const base:
 
 void Publications::on_client_ended(TerminalId client) {
     if (const auto publisher = publishers_.extract(client)) {
+        sessions_.close(publisher.mapped().key, context_.now);
         for (const auto& [text, name] : publisher.mapped().names) {
             name->publishers[publisher.mapped().number] = context_.now + gone_after;
         }
@@ -238,6 +336,12 @@ void Publications::end_values(Name& name, const std::vector<MessagePtr>& values)
 }
 
 void Publications::review() {
+    for (auto& [id, publisher] : publishers_) {
+        confirm(*context_.connections.find(id), publisher);
+    }
+    if (began_at_ + Log::age_max <= context_.now) {
+        inherited_.counts.clear();
+    }
     const auto has_left = [this](const auto& publisher) {
         return publisher.second <= context_.now;
     };
@@ -258,6 +362,45 @@ void Publications::review() {
             has_new_names_ = true;
         }
         at = has_ended && name.flows.empty() ? names_.erase(at) : std::next(at);
+    }
+}
+
+void Publications::mark_watched() {
+    for (auto& [text, name] : names_) {
+        for (const Values::Value& value : name.store->values.all()) {
+            Message& message = *value.message;
+            message.is_watched = false;
+            for_each_match(name, message.topic(), [&message](const Flow& flow) {
+                message.is_watched = message.is_watched || flow.interest.is_latest;
+            });
+        }
+    }
+}
+
+Handover Publications::hand_over() const {
+    Handover handover{.serial = serial_, .counts = inherited_.counts};
+    std::size_t bytes = 0;
+    for (const auto& [text, name] : names_) {
+        for (const Values::Value& value : name.store->values.all()) {
+            const Message& message = *value.message;
+            const Stamp& stamp = message.stamp;
+            bytes += message.topic().size() + sizeof(Handover::Count);
+            if (bytes <= handed_over_bytes_max && stamp.count > 0) {
+                handover.counts[std::string(message.topic())] = {
+                    message.is_repeat ? stamp.previous : stamp.serial, stamp.first, stamp.count};
+            }
+        }
+    }
+    sessions_.save(handover);
+    return handover;
+}
+
+void Publications::take_over(Handover handover, std::uint64_t predecessor) {
+    if (handover.serial >= lasting_serial_min) {
+        sessions_.restore(handover, context_.now);
+        serial_ = handover.serial;
+        predecessor_ = predecessor;
+        inherited_ = {.serial = handover.serial, .counts = std::move(handover.counts)};
     }
 }
 

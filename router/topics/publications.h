@@ -4,13 +4,16 @@
 
 #include "envelope/cursor.h"
 #include "router/topics/flow.h"
+#include "router/topics/publisher_sessions.h"
 
 namespace jetway::router::topics {
 
 class Publications {
 public:
-    explicit Publications(Context& context) : context_(context) {}
+    explicit Publications(Context& context);
 
+    // The client's next message has this number. `is_repeated`: an earlier connection had it, too.
+    void number_from(Connection& client, std::uint64_t number, bool is_repeated);
     // `pairs` is the rest of `publish` or `restore`.
     void publish(Connection& client, envelope::Cursor pairs, bool is_restored);
     void on_client_ended(TerminalId client);
@@ -21,7 +24,10 @@ public:
     std::optional<std::vector<std::string>> take_new_names();
     void apply_rules();
     void review();
+    void mark_watched();
     void remove_evicted();
+    Handover hand_over() const;
+    void take_over(Handover handover, std::uint64_t predecessor);
     void report(Report& to) const;
     bool empty() const { return names_.empty(); }
 
@@ -41,13 +47,27 @@ private:
         std::uint64_t number = 0;
         std::shared_ptr<const Origin> origin;
         std::map<std::string, Name*, std::less<>> names;
+        PublisherSessions::Key key;
+        std::shared_ptr<PublisherSessions::Session> session;
+        std::uint64_t next = 0;       // the client's number of its next message; 0 if it uses none
+        std::uint64_t confirmed = 0;  // to the client
+        std::size_t unconfirmed_bytes = 0;
+        bool is_known = false;       // from an earlier connection
+        bool skips_repeats = false;  // it is unknown which of them a router has taken
+        // Until then, restored values and new topics may follow lost messages, too.
+        base::Instant doubts_until = base::Instant::min();
     };
 
+    Publisher& publisher_of(const Connection& client, bool is_numbered);
+    void note_loss(Publisher& publisher);
+    bool is_new_message(Publisher& publisher, std::size_t bytes);
+    void confirm(Connection& client, Publisher& publisher);
     Refused why_forbidden(const Connection& client, std::string_view name) const;
     base::Result<Name*> admit(const Connection& client, Publisher& publisher,
                               std::string_view name);
     base::Result<void> add(Name& name, const Publisher& publisher, std::string_view topic,
                            base::ByteView data, bool is_restored);
+    Stamp last_stamp(const Values::Value* known, std::string_view topic);
     void refuse(Connection& client, std::string_view name, const base::Error& why,
                 std::uint64_t count);
     void end_values(Name& name, const std::vector<MessagePtr>& values);
@@ -58,7 +78,11 @@ private:
     Quota catalog_entries_;
     std::map<std::string, Name, std::less<>> names_;
     std::map<TerminalId, Publisher> publishers_;
-    std::uint64_t serial_ = 1;
+    PublisherSessions sessions_;
+    Handover inherited_;  // each count waits here for its topic's next message
+    std::uint64_t predecessor_ = 0;
+    base::Instant began_at_;
+    std::uint64_t serial_;
     std::uint64_t publisher_count_ = 0;
     bool has_new_names_ = false;
 };

@@ -6,6 +6,9 @@ namespace {
 
 constexpr std::size_t queue_entry_bytes = 128;
 constexpr std::size_t spare_entries_max = 4'096;
+constexpr base::Duration congested_after = std::chrono::milliseconds(100);
+// A message is worth a second copy if it can overtake one that is so many times larger.
+constexpr std::size_t heavy_factor = 8;
 // The front of a longer queue has left the processor's cache.
 constexpr std::size_t cached_entries_max = 4'096;
 
@@ -26,6 +29,7 @@ void prefetch_after(std::list<QueueEntry>::iterator at, std::list<QueueEntry>::i
 }  // namespace
 
 Queue::~Queue() {
+    turns_.reset();
     while (!entries_.empty()) {
         pop(&QueueCounts::cancelled);
     }
@@ -55,10 +59,22 @@ void Queue::push(const MessagePtr& message, ReaderId reader, Missed missed) {
     entries_.back() = {message, reader, missed, context_.now, is_free ? 0 : message->size()};
     largest_ = std::max(bytes_ == 0 ? 0 : largest_, entries_.back().bytes);
     bytes_ += entries_.back().bytes;
+    if (turns_) {
+        turns_->on_added(std::prev(entries_.end()));
+    }
     if (is_latest_) {
         by_key_.emplace(message->key(), std::prev(entries_.end()));
     } else if (bytes_ > widened_for(largest_, context_.options.terminal.queue)) {
         shorten();
+    }
+}
+
+void Queue::take_turns() {
+    if (!turns_ && entries_.front().since + congested_after <= context_.now) {
+        turns_.emplace(entries_);
+    }
+    if (turns_) {
+        turns_->choose(largest_ / heavy_factor);
     }
 }
 
@@ -87,7 +103,7 @@ bool Queue::replace(const MessagePtr& message, ReaderId reader, Missed missed) {
     if (gone != place && gone != entries_.end()) {
         remove(gone, &QueueCounts::replaced);
     }
-    const bool was_published = place == value && place->message->stamp.count > 0;
+    const bool was_published = place == value && !place->message->is_repeat;
     place->missed = add_missed(add_missed(place->missed, was_published ? 1 : 0), missed);
     std::exchange(place->message, message)->release(queue_entry_bytes);
     count(&QueueCounts::replaced);
@@ -97,6 +113,10 @@ bool Queue::replace(const MessagePtr& message, ReaderId reader, Missed missed) {
 Queue::Entry Queue::remove(Place place, Outcome outcome) {
     if (entries_.size() > cached_entries_max) {
         prefetch_after(place, entries_.end());
+    }
+    if (turns_ && (outcome != &QueueCounts::sent || entries_.size() == 1 ||
+                   !turns_->on_removed(place))) {
+        turns_.reset();
     }
     Entry entry = std::move(*place);
     if (entry.message) {
@@ -192,7 +212,9 @@ void Queue::remove_evicted() {
 void Queue::shorten() {
     Shares shares;
     for (const Entry& entry : entries_) {
-        shares.add(*entry.message, entry.bytes);
+        if (entry.bytes > 0) {
+            shares.add(*entry.message, entry.bytes);
+        }
     }
     shares.limit_to(widened_for(largest_, context_.options.terminal.queue) / 4 * 3);
     const Message* newest = entries_.back().message.get();

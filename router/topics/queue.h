@@ -1,8 +1,8 @@
 // Queue: the messages that wait for one subscriber or one feed.
 //
 // With `latest`, a new value takes its predecessor's place, so no topic starves. Otherwise the
-// publishers with the most bytes lose their oldest messages beyond limits.queue. Either way, the
-// topic's next message says how many were skipped.
+// publishers and topics with the most bytes lose their oldest messages beyond limits.queue. Either
+// way, the topic's next message says how many were skipped.
 #pragma once
 
 #include <functional>
@@ -11,7 +11,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "router/topics/context.h"
+#include "router/topics/turns.h"
 
 namespace jetway::router::topics {
 
@@ -27,7 +27,10 @@ public:
     void push(const MessagePtr& message, ReaderId reader, Missed missed);
     void push_marker(ReaderId reader, std::uint64_t horizon) {
         entries_.push_back({nullptr, reader, horizon, context_.now});
+        turns_.reset();
     }
+    // Without `latest`: if the queue is congested, this brings the reader whose turn it is to the front.
+    void take_turns();
 
     std::size_t size() const { return entries_.size(); }
     const Entry* front() const { return entries_.empty() ? nullptr : &entries_.front(); }
@@ -61,6 +64,7 @@ private:
     bool is_latest_;
     std::list<Entry> entries_;
     std::multimap<std::uint64_t, Place> by_key_;  // with `latest`
+    std::optional<Turns> turns_;                  // from a congestion until the queue is empty
     std::size_t bytes_ = 0;
     std::size_t largest_ = 0;  // since it was last empty
     Tallies<Missed> skipped_;  // of the topics that have no later message here

@@ -13,6 +13,13 @@ constexpr int want_retry_doublings = 5;
 // A new rule or role reaches the two routers at different times.
 constexpr int denials_tolerated = 3;
 constexpr std::size_t left_incarnations_max = 4;
+// A relay ends a want behind the last message of a source that has restarted. The source's log has
+// the new messages for twice this time.
+constexpr base::Duration relay_backlog_timeout = Log::age_max / 2;
+
+std::uint64_t incarnation_of(const envelope::Catalog& catalog) {
+    return catalog.started != 0 ? catalog.started : catalog.incarnation;
+}
 
 }  // namespace
 
@@ -31,6 +38,8 @@ RemoteFlow::RemoteFlow(Sources& sources, const Interest& wanted, const Start& st
     if (!wanted.is_latest && start.incarnation == incarnation && start.after != 0) {
         store->log.lost_serial = highest_serial_ = start.after;
         store->log.lost_at = context_.now;
+    } else if (continues(start)) {
+        restart_gap_ = {start.after, 0};
     }
 }
 
@@ -62,7 +71,8 @@ bool RemoteFlow::may_relay() const {
 
 void RemoteFlow::run() {
     const base::Instant now = context_.now;
-    if (const envelope::Catalog* catalog = sources_.catalog_of(interest.source)) {
+    if (const envelope::Catalog* catalog = sources_.catalog_of(interest.source);
+        catalog != nullptr && !awaits_backlog(*catalog)) {
         follow_incarnation(*catalog);
     }
     if (!may_relay()) {
@@ -85,13 +95,29 @@ void RemoteFlow::run() {
     }
 }
 
+bool RemoteFlow::awaits_backlog(const envelope::Catalog& catalog) {
+    const bool awaits = !interest.is_latest && incarnation_of(catalog) != incarnation &&
+                        inlet_ != nullptr && inlet_->is_open() &&
+                        inlet_->key().peer != interest.source;
+    backlog_due_ = awaits ? std::min(backlog_due_, context_.now + relay_backlog_timeout) : base::never;
+    return awaits && context_.now < backlog_due_;
+}
+
 void RemoteFlow::follow_incarnation(const envelope::Catalog& catalog) {
-    const std::uint64_t present = catalog.started != 0 ? catalog.started : catalog.incarnation;
+    const std::uint64_t present = incarnation_of(catalog);
+    predecessor = catalog.continues;
     if (origin && present == incarnation) {
         return;
     }
     cancel_want();
-    end_readers(true, {"no-route", interest.source + " has restarted"});
+    for (auto next = readers.begin(); next != readers.end();) {
+        if (Reader& reader = **next++; reader.outlet.is_feed) {
+            reader.outlet.retire_reader(reader, {"no-route", interest.source + " has restarted"});
+        }
+    }
+    const std::uint64_t last_serial = highest_serial_ != 0 ? highest_serial_ : restart_gap_.after;
+    const bool has_kept_counts = predecessor == incarnation && last_serial >= lasting_serial_min;
+    restart_gap_ = {last_serial, 0};
     if (highest_serial_ != 0 && !interest.is_latest) {
         left_at_.emplace(left_at_.begin(), incarnation, highest_serial_);
         left_at_.resize(std::min(left_at_.size(), left_incarnations_max));
@@ -112,7 +138,7 @@ void RemoteFlow::follow_incarnation(const envelope::Catalog& catalog) {
     retry_at_ = base::Instant::min();
     failures_ = 0;
     for (Reader* reader : readers) {
-        reader->on_source_restarted();
+        reader->on_source_restarted(has_kept_counts);
     }
 }
 
@@ -191,13 +217,17 @@ void RemoteFlow::end_readers(bool only_feeds, const base::Error& why) {
 
 // The source's count also shows what was lost with a relay. Queues only report their own drops.
 Missed RemoteFlow::missed_since(const Tally& known, const Stamp& stamp, Missed carried) const {
-    // If a topic's count has begun anew, the end of the old one may have been lost between two feeds.
-    if (known.first != 0 && (known.incarnation != incarnation ||
-                             (known.first != stamp.first && known.moves != moves_))) {
-        return missed_unknown;
+    if (known.first == stamp.first &&
+        (known.incarnation == incarnation || stamp.first >= lasting_serial_min)) {
+        return stamp.count > known.count ? stamp.count - known.count - 1 : carried;
     }
-    return known.first == stamp.first && stamp.count > known.count ? stamp.count - known.count - 1
-                                                                   : carried;
+    // If a topic's count has begun anew, the end of the old one may have been lost between two feeds.
+    const bool is_lost_end =
+        known.first != 0 && (known.incarnation != incarnation || known.moves != moves_);
+    const bool is_lost_in_restart = restart_gap_.after != 0 && stamp.count > 1 &&
+                                    stamp.previous > restart_gap_.after &&
+                                    stamp.previous < restart_gap_.before;
+    return is_lost_end || (is_lost_in_restart && carried == 0) ? missed_unknown : carried;
 }
 
 void RemoteFlow::on_message(const MessagePtr& message, Missed missed) {
@@ -213,6 +243,7 @@ void RemoteFlow::on_message(const MessagePtr& message, Missed missed) {
     }
     if (before == 0) {
         store->log.lost_serial = stamp.serial - 1;
+        restart_gap_.before = stamp.serial;
     }
     if (Tally* tally = tallies_.at(message->key())) {
         missed = missed_since(
@@ -237,6 +268,7 @@ void RemoteFlow::on_value(const MessagePtr& message, Missed missed) {
         if (old.origin->incarnation == incarnation && old.stamp.serial >= stamp.serial) {
             return;
         }
+        message->is_repeat |= old.stamp.first == stamp.first && old.stamp.count == stamp.count;
         missed = missed_since({old.origin->incarnation, old.stamp.first, old.stamp.count}, stamp,
                               missed);
     }

@@ -73,6 +73,7 @@ private:
     Missed missed_since(const Tally& known, const Stamp& stamp, Missed carried) const;
     void on_value(const MessagePtr& message, Missed missed);
     void on_progress();
+    bool awaits_backlog(const envelope::Catalog& catalog);
     void follow_incarnation(const envelope::Catalog& catalog);
     void expire_values(bool has_route);
     bool needs_protection() const;
@@ -88,6 +89,11 @@ private:
     base::Instant began_at_;
     std::uint64_t highest_serial_ = 0;
     Tallies<Tally> tallies_;  // without `latest`
+    // The last serial that came before the source's restart, and the first one after it.
+    struct {
+        std::uint64_t after = 0;
+        std::uint64_t before = 0;
+    } restart_gap_;
 
     FeedInlet* inlet_ = nullptr;
     std::uint64_t want_ = 0;
@@ -104,6 +110,7 @@ private:
     int denials_ = 0;
     base::Instant retry_at_ = base::Instant::min();
     base::Instant listed_at_;
+    base::Instant backlog_due_ = base::never;  // from a relay, after the source's restart
     base::Instant expire_at_ = base::never;    // its values, unless the source is reached again
     base::Instant restored_at_ = base::never;  // then the values of an earlier incarnation are gone
 };

@@ -52,6 +52,7 @@ struct Report {
         base::Duration oldest_wait{};
         base::Instant dropped_at = base::Instant::min();
         std::size_t unacknowledged = 0;  // bytes in a feed
+        base::Instant unsent_since = base::never;  // of the oldest message that a feed's peer lacks
     };
     // What this router wants from another machine.
     struct Want {

@@ -133,6 +133,7 @@ struct Store {
     Values values;
     Log log;
     base::Instant began_at = base::Instant::min();  // of its first message, at the source
+    std::uint64_t inherited_serial = 0;             // the last one of the source's predecessor
     std::uint64_t ended_serial = 0;                 // of the newest value that has ended there
 };
 

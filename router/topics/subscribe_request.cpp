@@ -60,6 +60,7 @@ base::Result<SubscribeRequest> read_subscribe(envelope::Cursor from) {
     const auto read_option = [&](const std::string& key) {
         return key == "latest"   ? from.read_boolean(request.is_latest)
                : key == "direct" ? from.read_boolean(request.is_direct)
+               : key == "rounds" ? from.read_boolean(request.takes_rounds)
                : key == "ageMs"  ? from.read_unsigned(request.age_ms)
                : key == "after"  ? read_entries(from, read_after)
                : key == "shown"  ? read_entries(from, read_shown)

@@ -13,6 +13,7 @@ struct SubscribeRequest {
     std::string filter;
     bool is_latest = false;
     bool is_direct = false;
+    bool takes_rounds = false;
     std::uint64_t age_ms = 0;
     std::map<std::string, Start> after;                  // by source
     std::map<std::string, std::set<std::string>> shown;  // the same

@@ -2,6 +2,7 @@
 
 #include "envelope/packer.h"
 #include "router/topics/filter.h"
+#include "router/topics/rounds.h"
 #include "router/topics/subscribe_request.h"
 
 namespace jetway::router::topics {
@@ -11,6 +12,8 @@ namespace {
 constexpr std::string_view ended_verb = "ended";
 constexpr std::size_t places_of_subscription = 4;
 constexpr std::size_t client_batch_bytes = std::size_t{48} << 10U;
+// A nearer program gets the values one by one, so that each is the newest.
+constexpr base::Duration distant_round_trip = std::chrono::milliseconds(2);
 constexpr std::int64_t credit_max = std::int64_t{1} << 40U;
 
 }  // namespace
@@ -30,6 +33,7 @@ public:
     ~Subscription() override { all_.by_name_.erase(place_); }
 
     const std::string& filter() const { return request_.filter; }
+    bool takes_rounds() const { return request_.is_latest && request_.takes_rounds; }
     bool has_shown() const { return !request_.shown.empty(); }
     Connection& client() const { return *context_.connections.find(key_.first); }
 
@@ -53,8 +57,13 @@ public:
     }
 
     void add_credit(std::uint64_t amount) {
+        const bool had_credit = credit_ > 0;
         credit_ = std::min(credit_max, credit_ + static_cast<std::int64_t>(
                                                      std::min<std::uint64_t>(amount, credit_max)));
+        if (takes_rounds() && !had_credit && credit_ > 0) {
+            const base::Duration round_trip = client().terminal.round_trip().least();
+            rounds_.begin(round_trip >= distant_round_trip ? round_trip : base::Duration{}, context_.now);
+        }
         wake();
     }
 
@@ -75,7 +84,8 @@ public:
             check_shown();
         }
         Connection& to = client();
-        while (credit_ > 0 && queue.front() != nullptr && to.terminal.up() && !to.is_handed_over) {
+        while (queue.front() != nullptr && may_send(*queue.front(), 0) && to.terminal.up() &&
+               !to.is_handed_over) {
             if (!has_room(to, *queue.front()->message)) {
                 all_.blocked_.insert(key_);
                 context_.schedule.awaits_write = true;
@@ -83,6 +93,7 @@ public:
             }
             send_batch(to);
         }
+        rounds_.end();
     }
 
     // If the source returns, the messages that it has published until now are no longer owed.
@@ -107,6 +118,11 @@ public:
     }
 
 private:
+    bool may_send(const Queue::Entry& next, std::size_t credit_used) const {
+        return static_cast<std::int64_t>(credit_used) < credit_ ||
+               rounds_.has_room(next.message->size());
+    }
+
     // Below the low mark, nobody who sends envelopes to this client has to hold.
     bool has_room(const Connection& to, const Message& message) const {
         const std::size_t waiting = to.terminal.output().size();
@@ -130,9 +146,11 @@ private:
             on_taken(last);
             const Message& message = *last.message;
             if (const auto shown = request_.shown.find(message.origin->machine);
-                shown != request_.shown.end()) {
-                shown->second.erase(std::string(message.topic()));
+                shown != request_.shown.end() &&
+                shown->second.erase(std::string(message.topic())) > 0 && !message.is_gone()) {
+                last.missed = missed_unknown;  // this router doesn't know which value the client has
             }
+            rounds_.on_sent(message.size(), context_.now);
             append_for_client(batch, message.topic(), last.missed,
                               message.is_gone() ? std::nullopt : std::optional(message.data()));
             base::append(batch, is_large(last) ? base::ByteView() : message.data());
@@ -140,7 +158,7 @@ private:
             next = queue.front();
         } while (next != nullptr && !is_large(last) && !is_large(*next) &&
                  batch.size() < bytes_max && next->reader == last.reader &&
-                 static_cast<std::int64_t>(is_latest_ ? count : batch.size()) < credit_);
+                 may_send(*next, is_latest_ ? count : batch.size()));
 
         base::Bytes head = head_of(last, count);
         const std::shared_ptr<base::Bytes> owner =
@@ -208,12 +226,13 @@ private:
     std::map<std::string, ReaderId> by_source_;
     ReaderId reader_count_ = 0;
     std::int64_t credit_ = 0;
+    Rounds rounds_;
     bool has_ended_ = false;
 };
 
 Refused Subscriptions::why_forbidden(const Connection& client, std::string_view name) const {
     const Options& options = context_.options;
-    return client.rules != nullptr && !may_send(*client.rules, name, options.machine)
+    return client.rules != nullptr && !router::may_send(*client.rules, name, options.machine)
                ? not_sent_to(name)
                : options.access.why_not_call(name, options.machine);
 }
@@ -245,6 +264,10 @@ void Subscriptions::subscribe(Connection& client, std::uint64_t id, envelope::Cu
     const auto added =
         std::make_shared<Subscription>(*this, client, id, std::move(*request), std::move(lease));
     all_[{client.terminal.id(), id}] = added;
+    if (added->takes_rounds()) {
+        client.terminal.probe(context_.now);
+        context_.connections.list_for_write(client);
+    }
     added->join(context_.options.machine);
     const Sources::Listings& listings = sources_.listings();
     for (auto at = listings.lower_bound({name, {}}); at != listings.end() && at->first == name;

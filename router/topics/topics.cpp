@@ -2,6 +2,7 @@
 
 #include "envelope/packer.h"
 #include "router/topics/feed_outlets.h"
+#include "router/topics/filter.h"
 #include "router/topics/subscriptions.h"
 
 namespace jetway::router {
@@ -9,6 +10,8 @@ namespace jetway::router {
 namespace {
 
 constexpr base::Duration topic_review_interval = std::chrono::seconds(1);
+// Subscribers on other machines need so long to learn of a new name, and to ask for it.
+constexpr base::Duration discovery_time = std::chrono::milliseconds(1'200);
 
 }  // namespace
 
@@ -34,6 +37,7 @@ struct Topics::Parts {
     void free_memory() {
         if (context.memory.has_too_many_values(context.options.topic_memory)) {
             for_each_outlet(&topics::Outlet::rewind);
+            publications.mark_watched();
         }
         const std::uint64_t evicted = context.counters.evicted;
         context.memory.evict(context.options.topic_memory);
@@ -75,6 +79,8 @@ void Topics::on_frame(Connection& client, base::ByteView body) {
     verb = has_verb && from.read_unsigned(id) ? verb : std::string_view();
     if (verb == "credit" && from.read_unsigned(amount)) {
         parts_->subscriptions.add_credit(client.terminal.id(), id, amount);
+    } else if (bool is_repeated = false; verb == "from" && id > 0 && from.read_boolean(is_repeated)) {
+        parts_->publications.number_from(client, id, is_repeated);
     } else if (verb == "subscribe") {
         parts_->subscriptions.subscribe(client, id, from);
     } else if (verb == "unsubscribe") {
@@ -108,6 +114,38 @@ void Topics::reconfigure() {
     parts_->subscriptions.apply_rules();
     parts_->publications.apply_rules();
     parts_->sources.review();
+}
+
+topics::Unsent Topics::unsent() const {
+    const topics::Report all = report();
+    std::set<std::string_view> own;
+    topics::Unsent unsent;
+    for (const topics::Report::Published& one : all.published) {
+        if (one.machine == parts_->context.options.machine) {
+            own.insert(one.name);
+            unsent.has_new_name |= parts_->context.now < one.since + discovery_time;
+        }
+    }
+    for (const topics::Report::Receiver& one : all.receivers) {
+        if (!own.contains(topics::name_of(one.filter))) {
+            continue;
+        }
+        if (one.is_feed) {
+            unsent.in_feeds += one.counts.waiting() + (one.unacknowledged > 0 ? 1 : 0);
+            unsent.since = std::min(unsent.since, one.unsent_since);
+        } else if (!one.is_latest) {
+            unsent.for_clients += one.counts.waiting();
+        }
+    }
+    return unsent;
+}
+
+topics::Handover Topics::hand_over() const {
+    return parts_->publications.hand_over();
+}
+
+void Topics::take_over(topics::Handover handover, std::uint64_t predecessor) {
+    parts_->publications.take_over(std::move(handover), predecessor);
 }
 
 void Topics::stop() {

@@ -18,6 +18,7 @@
 #include "envelope/stream_request.h"
 #include "router/forwarding/refusal_log.h"
 #include "router/stream_ends/stream_transport.h"
+#include "router/topics/handover.h"
 
 namespace jetway::router {
 
@@ -43,6 +44,14 @@ struct Schedule {
     base::Instant review_at = base::never;
 };
 
+// The messages of this machine's own names that a stop would lose. Only this router has them.
+struct Unsent {
+    std::uint64_t in_feeds = 0;         // at least
+    base::Instant since = base::never;  // of the oldest one there
+    std::uint64_t for_clients = 0;
+    bool has_new_name = false;  // its subscribers may not have asked yet
+};
+
 }  // namespace topics
 
 class Topics {
@@ -59,8 +68,11 @@ public:
     void on_machine_changed(const std::string& machine, const envelope::Catalog* catalog);
     // Applies the present access rules and limits.
     void reconfigure();
+    topics::Unsent unsent() const;
     // Ends all feeds, and opens no more.
     void stop();
+    topics::Handover hand_over() const;
+    void take_over(topics::Handover handover, std::uint64_t predecessor);
 
     bool is_idle() const { return !schedule_.has_news && !schedule_.awaits_write; }
     base::Instant next_deadline(base::Instant now) const {

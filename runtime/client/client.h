@@ -170,7 +170,8 @@ public:
 
     using OnConfirmed = std::function<void(const base::Result<void>&)>;
     // Data is raw msgpack. The caller must keep unpublished() small.
-    base::Result<void> publish(std::string_view topic, base::ByteView data);
+    // Without `data`, it ends the topic's value.
+    base::Result<void> publish(std::string_view topic, std::optional<base::ByteView> data);
     // The bytes that publish() has taken and not written yet.
     std::size_t unpublished() const;
     // `done` hears when a router has taken or refused the topic's messages so far.

@@ -106,7 +106,7 @@ void TopicLoad::disturb(base::Instant until) {
     check_routers();
     Subscriber& subscriber = subscribers_[random_.below(subscribers_.size())];
     Publisher& publisher = publishers_[random_.below(publishers_.size())];
-    const std::uint64_t kind = random_.below(6);
+    const std::uint64_t kind = random_.below(9);
     if (kind < 2) {
         subscribe(subscriber);
     } else if (kind < 5) {
@@ -115,6 +115,12 @@ void TopicLoad::disturb(base::Instant until) {
         subscriber.client.set_frozen(true);
         world_.at(kind == 2 ? until : stage_.any_time(random_, until),
                   [&subscriber] { subscriber.client.set_frozen(false); });
+    } else if (kind < 8) {
+        world_.story("the connection of the publisher of " + publisher.topics.front() + " at " +
+                     stage_.name(publisher.client.host()) + " breaks");
+        publish_burst(publisher);
+        world_.reset(publisher.client);
+        publish_burst(publisher);
     } else {
         publish_burst(publisher);
         world_.story("the publisher of " + publisher.topics.front() + " at " +

@@ -65,7 +65,12 @@ void TopicClient::join() {
     }
     envelope::Hello hello;
     hello.protocol = {envelope::protocol_version};
-    hello.topics = hello.calls = true;
+    hello.topics = hello.calls = hello.backlog = hello.flows = true;
+    if (session_.empty()) {
+        session_.assign(16, 't');
+        base::write_be(session_.data(), static_cast<std::uint64_t>(connection));
+    }
+    hello.session = session_;
     base::Bytes body;
     envelope::append_hello(body, hello);
     send(body, envelope::Kind::hello);
@@ -75,6 +80,7 @@ void TopicClient::leave() {
     has_left_ = true;
     ++epoch_;
     core_ = std::make_unique<Core>();
+    session_.clear();
     values_.clear();
     subscription_.reset();
     world_.hang_up(*this);
@@ -106,6 +112,12 @@ void TopicClient::publish(const std::string& topic, std::size_t padding) {
     value.array(6).text(topic).number(message.number).number(message.sequence).number(epoch_);
     value.text(is_secret ? secret_mark : "").text(filler_of(message));
     core_->topics.publish(topic, base::as_text(data));
+    flush();
+}
+
+void TopicClient::end_value(const std::string& topic) {
+    values_.erase(topic);
+    core_->topics.publish(topic, {});
     flush();
 }
 
@@ -163,7 +175,7 @@ void TopicClient::on_bytes(World& /*world*/, base::ByteView bytes) {
         if (frame.kind == envelope::Kind::hello) {
             ++epoch_;
             core_->topics.opened(true, world_.host(host_).options.terminal.max_frame,
-                                 detail::Time(world_.now().time_since_epoch()));
+                                 detail::Time(world_.now().time_since_epoch()), true);
             flush();
         } else if (frame.kind == envelope::Kind::ping) {
             send(frame.body, envelope::Kind::pong);
@@ -180,6 +192,9 @@ void TopicClient::on_topic(base::ByteView body) {
     core_->topics.received({body.begin(), body.end()});
     envelope::Cursor cursor(body);
     const std::string_view verb = read_verb(cursor);
+    if (verb == "taken") {
+        return;
+    }
     std::uint64_t id = 0;
     if (std::string_view name; verb == "refused" && cursor.read_text(name)) {
         ++epoch_;

@@ -44,6 +44,7 @@ public:
     void join();
     void leave();  // forgets its values and its subscription
     void publish(const std::string& topic, std::size_t padding = 0);
+    void end_value(const std::string& topic);
     void subscribe(Subscription subscription);
     void unsubscribe();
     // A frozen program gives no credit.
@@ -81,6 +82,7 @@ private:
     std::unique_ptr<Core> core_;
     envelope::FrameReader reader_{64U << 20U};
     bool has_left_ = false;
+    base::Bytes session_;
     std::uint64_t epoch_ = 0;
 
     std::uint64_t sequence_ = 0;

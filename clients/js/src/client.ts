@@ -294,11 +294,16 @@ export class BaseClient {
     return sent;
   }
 
-  // jetway_client.ts declares the next three methods for programs.
+  // jetway_client.ts declares the next four methods for programs.
 
   /** @internal */
   publish(topic: string, data?: unknown): Promise<void> {
     return this.#topics.publish(topic, data);
+  }
+
+  /** @internal */
+  endValue(topic: string): Promise<void> {
+    return this.#topics.publish(topic, undefined, true);
   }
 
   /** @internal */

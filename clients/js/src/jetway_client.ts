@@ -23,6 +23,9 @@ export interface JetwayClient extends BaseClient {
    */
   publish(topic: string, data?: unknown): Promise<void>;
 
+  /** Ends the topic's current value on this machine. Subscribers with `latest` get `gone`. */
+  endValue(topic: string): Promise<void>;
+
   /**
    * Resolves when the router has all that was published so far. close() waits for that, too. With `handled`, it also
    * waits until handlers have finished all that was sent. It then throws the error of the first message that has failed

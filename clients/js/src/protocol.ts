@@ -459,7 +459,7 @@ export class Protocol extends Connection {
     this.#since = now;
     this.enter("attaching", now + TO_CONNECT);
     this.#beginSession(hello, now);
-    this.topics.connected(hello?.topics === true, this.longest, now);
+    this.topics.connected(hello?.topics === true, this.longest, now, this.flows.isOn);
     if (!this.shutdown.hasBegun) {
       this.#services.inbox.attachments.forEach((attachment) => this.#services.attach(attachment));
     }

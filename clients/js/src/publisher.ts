@@ -4,12 +4,14 @@ import { JetwayError, notRun } from "./error.js";
 import { frame, join, setLength, TOPIC } from "./frames.js";
 import { copy, encode, Reader } from "./msgpack.js";
 import { Queue } from "./queue.js";
+import { UnconfirmedTopics } from "./unconfirmed_topics.js";
 
 const BATCH_SIZE = 60 << 10;
 const VALUES_BYTES_MAX = 16 << 20;
 const VALUE_OVERHEAD = 64;
 const CACHED_TOPICS_MAX = 16_384;
 const TOPIC_BYTES_MAX = 512;
+const EMPTY_BIN_SIZE = 2;
 
 type Verb = "publish" | "restore";
 
@@ -58,6 +60,7 @@ class Batch {
   readonly last = new Map<Topic, number>();
   readonly bytes: Uint8Array;
   size = 0;
+  hasEnd = false;
 
   /** `buffer` begins with room for the head of a frame. */
   constructor(readonly buffer = new Uint8Array(HEAD_SIZE)) {
@@ -75,6 +78,7 @@ class Batch {
     }
     bytes.set(data, at);
     this.size = at + data.length;
+    this.hasEnd ||= data.length === 0;
     this.last.set(topic, this.ends.push(this.size) - 1);
   }
 
@@ -91,6 +95,7 @@ export class Publisher {
   /** How many messages were ever added, and how many of them were written or dropped. */
   added = 0;
   removed = 0;
+  readonly unconfirmed = new UnconfirmedTopics();
 
   readonly #names = new Map<string, Name>();
   readonly #topics = new Map<string, Topic>(); // a cache
@@ -98,13 +103,14 @@ export class Publisher {
   #open = new Batch(); // its buffer is used again
   readonly #values = new Map<string, { name: Name; pair: Uint8Array }>(); // the oldest first
   #valuesBytes = 0;
+  #canEnd = true;
 
-  /** Throws JetwayError `bad-topic` or `too-large`. `data` is msgpack. */
+  /** Throws JetwayError `bad-topic`, `too-large` or `unsupported`. `data` is msgpack, or empty to end the value. */
   add(text: string, data: Uint8Array): Name {
     const cached = this.#topics.get(text);
     const topic = cached !== undefined && cached.name.refusal === undefined ? cached : this.#parse(text);
-    if (data.length > this.dataMax) {
-      throw this.#tooLarge(text, data.length);
+    if (!this.#fits(data.length)) {
+      throw this.#refusal(text, data.length);
     }
     const needed = topic.packed.length + 5 + data.length;
     if (this.#open.size + needed > this.#open.bytes.length) {
@@ -138,11 +144,16 @@ export class Publisher {
   /** The frames of the oldest batch. A message that was added before the router named its limit may be too large. */
   take(refused: (name: string, error: JetwayError) => void): Uint8Array[] {
     const batch = this.#remove();
-    if (batch.size <= this.dataMax) {
+    let frames: Uint8Array[];
+    if (batch.size <= this.dataMax && (this.#canEnd || !batch.hasEnd)) {
       const bytes = withHead("publish", batch.ends.length, batch.buffer.subarray(0, HEAD_SIZE + batch.size));
-      return [batch.buffer === this.#open.buffer ? copy(bytes) : bytes];
+      frames = [batch.buffer === this.#open.buffer ? copy(bytes) : bytes];
+    } else {
+      frames = this.#frames("publish", batch.ends.map((_, index) => batch.pair(index)), refused);
     }
-    return this.#frames("publish", batch.ends.map((_, index) => batch.pair(index)), refused);
+    const announcement = this.unconfirmed.announce();
+    frames.forEach((bytes) => { this.unconfirmed.keep(bytes, countIn(bytes)); });
+    return announcement.concat(frames);
   }
 
   /** Drops the oldest batches beyond `bytesMax`. Returns the number of their messages. */
@@ -151,14 +162,18 @@ export class Publisher {
     while (this.bytes > bytesMax) {
       this.#remove();
     }
+    this.unconfirmed.skip(this.removed - before);
     return this.removed - before;
   }
 
-  /** The frames that give a new router the last value of each topic for which no message waits. */
-  restore(): Uint8Array[] {
+  /** The frames for a new connection: the unconfirmed messages, and the last value of each topic for which none waits. */
+  restore(hasNumbers: boolean): Uint8Array[] {
+    this.#canEnd = hasNumbers;
+    const repeated = this.unconfirmed.beginConnection(hasNumbers, this.dataMax + TOPIC_BYTES_MAX * 2);
     const waiting = new Set([...this.#full, this.#open].flatMap(({ last }) => Array.from(last.keys(), ({ text }) => text)));
     const values = [...this.#values].filter(([text, { name }]) => name.refusal === undefined && !waiting.has(text));
-    return this.#frames("restore", values.map(([, { pair }]) => pair), () => {});
+    const restored = this.#frames("restore", values.map(([, { pair }]) => pair), () => {});
+    return repeated.concat(restored.length > 0 ? this.unconfirmed.announce() : [], restored);
   }
 
   #parse(text: string): Topic {
@@ -180,11 +195,13 @@ export class Publisher {
     }
     this.bytes -= batch.size;
     this.removed += batch.ends.length;
-    for (const [{ text, name }, index] of batch.last) {
+    for (const [{ text, name, packed }, index] of batch.last) {
       const pair = batch.pair(index).slice();
       this.#forget(text);
-      this.#values.set(text, { name, pair });
-      this.#valuesBytes += pair.length + VALUE_OVERHEAD;
+      if (pair.length > packed.length + EMPTY_BIN_SIZE) {
+        this.#values.set(text, { name, pair });
+        this.#valuesBytes += pair.length + VALUE_OVERHEAD;
+      }
     }
     if (this.#valuesBytes > VALUES_BYTES_MAX) { // a Map is slow to find its first key, so many go at once
       for (const oldest = this.#values.keys(); this.#valuesBytes > 0.95 * VALUES_BYTES_MAX && this.#values.size > 1;) {
@@ -206,8 +223,8 @@ export class Publisher {
     for (const pair of pairs) {
       const reader = new Reader(pair);
       const [text, { length }] = [reader.value() as string, reader.binary() as Uint8Array];
-      if (length > this.dataMax) {
-        refused(nameIn(text), this.#tooLarge(text, length));
+      if (!this.#fits(length)) {
+        refused(nameIn(text), this.#refusal(text, length));
       } else if (size + pair.length > Math.min(BATCH_SIZE, this.dataMax)) {
         groups.push([pair]);
         size = pair.length;
@@ -219,13 +236,24 @@ export class Publisher {
     return groups.map((group) => withHead(verb, group.length, join([HEADS[verb], ...group])));
   }
 
-  #tooLarge(topic: string, size: number): JetwayError {
+  #fits(size: number): boolean {
+    return size === 0 ? this.#canEnd : size <= this.dataMax;
+  }
+
+  #refusal(topic: string, size: number): JetwayError {
+    if (size === 0) {
+      return notRun(new JetwayError("unsupported", "this router can't end a value. Upgrade it to 0.6.0 or newer"));
+    }
     return notRun(new JetwayError("too-large", `the message for ${topic} has ${size} bytes, and the router takes at most ${this.dataMax}`));
   }
 }
 
 function nameIn(topic: string): string {
   return topic.split("/", 1)[0] ?? "";
+}
+
+function countIn(bytes: Uint8Array): number {
+  return (((bytes[ARRAY_BEGIN.length] ?? 0) << 8) + (bytes[ARRAY_BEGIN.length + 1] ?? 0)) >> 1;
 }
 
 // Completes a frame that has `count` pairs behind the room for its head.

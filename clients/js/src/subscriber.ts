@@ -61,7 +61,7 @@ export class Subscriber {
     const { latest = false, direct = false } = this.options;
     const shown = latest && this.#shownBytes <= dataMax / 2 ? this.#shown : undefined;
     const past = isLate && { ageMs: Math.ceil(now - this.since), after: this.#positions, shown };
-    this.send(["subscribe", this.id, this.filter, { latest: Boolean(latest), direct: Boolean(direct), ...past }]);
+    this.send(["subscribe", this.id, this.filter, { latest: Boolean(latest), direct: Boolean(direct), rounds: true, ...past }]);
     this.isActive = this.wasActive = true;
     this.#shownBytesMax = Math.min(SHOWN_BYTES_MAX, dataMax / 2);
     this.#credit = 0;

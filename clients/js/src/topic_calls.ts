@@ -53,12 +53,12 @@ export class TopicCalls {
     this.#host = host;
   }
 
-  publish(topic: string, data: unknown): Promise<void> {
+  publish(topic: string, data: unknown, endsValue = false): Promise<void> {
     const { topics } = this.#protocol;
     const now = performance.now();
     try {
       this.#protocol.connect(now);
-      const name = topics.publish(topic, encodeBorrowed(data), now);
+      const name = topics.publish(topic, endsValue ? new Uint8Array() : encodeBorrowed(data), now);
       if (now >= this.#sliceEnds) {
         this.#sliceEnds = now + SLICE;
         this.#inSlice = 0;

@@ -152,7 +152,7 @@ export class Topics {
 
   // What the connection does
 
-  connected(isSupported: boolean, frameMax: number, now: number): void {
+  connected(isSupported: boolean, frameMax: number, now: number, hasNumbers = false): void {
     const isLate = this.#state !== "starting";
     this.#state = isSupported ? "up" : "unsupported";
     if (!isSupported) {
@@ -161,7 +161,7 @@ export class Topics {
       return;
     }
     this.#publisher.dataMax = Math.max(0, frameMax - FRAME_RESERVE);
-    this.#publisher.restore().forEach((bytes) => { this.#frames.add(bytes); });
+    this.#publisher.restore(hasNumbers).forEach((bytes) => { this.#frames.add(bytes); });
     this.#reportDrops();
     if (isLate) {
       this.#resubscribeAfter = this.#publisher.added;
@@ -233,6 +233,8 @@ export class Topics {
     } else if (verb === "synced") {
       this.#synced = Math.max(this.#synced, this.#waits.get(subject as number)?.messages ?? 0);
       this.#finish(subject as number);
+    } else if (verb === "taken") {
+      this.#publisher.unconfirmed.confirm(Number(subject));
     } else if (verb === "refused") {
       this.#refused(String(subject), readError());
     } else if (verb === "ended" && subscriber !== undefined) {

@@ -24,7 +24,7 @@ from .engine import Engine, Lending
 from .map_rule import LOSSES_MAX, MapRule
 from .messages import not_run
 from .protocol import Call, Envelope, JetwayError, Reply, checked_headers
-from .publications import checked_name, publication_of
+from .publications import Publication, checked_name, end_of, publication_of
 from .records import FLUSH, REQUEST, SEND
 from .shutdown import CLOSE_TIMEOUT, Latch, run_on_thread
 from .signals import Listener
@@ -174,14 +174,20 @@ class Client:
                 batch.is_announced = True
                 self._schedule(engine.proceed)
             return
+        self._publish_and_wait(name, message)
+        if engine is not None:
+            batch.renew(time.monotonic())
 
+    def end_value(self, topic: str) -> None:
+        """Ends the topic's current value on this machine. Subscribers with `latest` get `gone`."""
+        self._publish_and_wait(checked_name(topic), end_of(topic))
+
+    def _publish_and_wait(self, name: str, message: Publication) -> None:
         def begin(engine: Engine, waiter: Any) -> Call:
             now = time.monotonic()
             return engine.core.topics.publish(name, message, now, now + self._client.timeout, waiter)
         _flush_at_exit_of(os.getpid())
         self._call(begin)
-        if engine is not None:
-            batch.renew(time.monotonic())
 
     def flush(self, timeout: Optional[float] = None, *, handled: bool = False) -> None:
         """Waits until the router has all that was published.

@@ -19,7 +19,7 @@ from .find_router import named_router
 from .map_rule import LOSSES_MAX, MapRule
 from .messages import not_run
 from .protocol import FOREVER, Call, Envelope, JetwayError, checked_headers
-from .publications import checked_name, publication_of
+from .publications import Publication, checked_name, end_of, publication_of
 from .pubsub import Subscription
 from .records import FLUSH
 from .shutdown import CLOSE_TIMEOUT, Latch, Shutdown, run_on_loop
@@ -171,19 +171,27 @@ class Client:
         """
         name, message = checked_name(topic), publication_of(topic, data)
         engine = self.engine()
-        topics, now = engine.core.topics, time.monotonic()
-        batch = topics.outbox.batch
-        if batch.try_add(name, message, now):
+        batch = engine.core.topics.outbox.batch
+        if batch.try_add(name, message, time.monotonic()):
             if not batch.is_announced:
                 batch.is_announced = True
                 engine.loop.call_soon(engine.proceed)
             return
+        await self._publish_and_wait(name, message)
+
+    async def end_value(self, topic: str) -> None:
+        """Ends the topic's current value on this machine. Subscribers with `latest` get `gone`."""
+        await self._publish_and_wait(checked_name(topic), end_of(topic))
+
+    async def _publish_and_wait(self, name: str, message: Publication) -> None:
+        engine = self.engine()
+        topics, now = engine.core.topics, time.monotonic()
         if engine.last_flush is None:
             engine.last_flush = start_task(engine.loop, pubsub.flush_when_cancelled(engine, self.timeout))
         await pubsub.call_on_loop(
             engine, lambda _, waiter: topics.publish(name, message, now, now + self.timeout, waiter))
         await asyncio.sleep(0)  # a task that only publishes must not keep the client from reading
-        batch.renew(time.monotonic())
+        topics.outbox.batch.renew(time.monotonic())
 
     async def flush(self, timeout: Optional[float] = None, *, handled: bool = False) -> None:
         """Waits until the router has all that was published.

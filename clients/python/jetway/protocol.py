@@ -480,7 +480,7 @@ class Protocol(Connection):
         self.refusal = None
         self._greeted_at = now
         self._go_on(hello, now)
-        self.topics.greeted(hello.get("topics") is True, self.max_frame, now)
+        self.topics.greeted(hello.get("topics") is True, self.max_frame, now, self.flows.is_on)
         if not self._draining:
             for service in self._services.by_name.values():
                 self._services.attach(service)

@@ -26,7 +26,7 @@ _PART = r"[^/*\x00-\x1f\x7f\ud800-\udfff]+"
 _TOPIC = re.compile(rf"{_NAME}(?:/{_PART})*")
 _FILTER = re.compile(rf"{_NAME}(?:/{_PART}|/\*)*(?:/\*\*)?")
 
-Publication = tuple[str, bytes, int]  # the topic, the packed data, and their size
+Publication = tuple[str, bytes, int]  # the topic, the packed data, and their size; empty data ends the value
 
 
 def checked_name(topic: str, is_filter: bool = False) -> str:
@@ -42,6 +42,10 @@ def checked_name(topic: str, is_filter: bool = False) -> str:
 def publication_of(topic: str, data: Any) -> Publication:
     packed = msgpack.packb(data, datetime=True)
     return topic, packed, len(topic.encode()) + len(packed) + OVERHEAD
+
+
+def end_of(topic: str) -> Publication:
+    return topic, b"", len(topic.encode()) + OVERHEAD
 
 
 def topic_frame(*body: Any) -> bytes:
@@ -106,27 +110,27 @@ class Outbox:
 
     def last_values(self, without: list[Publication]) -> list[Publication]:
         skipped = {topic for topic, _, _ in without}
-        return [value for topic, value in self._values.items() if topic not in skipped]
+        return [value for topic, value in self._values.items() if topic not in skipped and value[1]]
 
     def forget(self, name: str) -> None:
         self.batch.names.discard(name)
         for topic in [topic for topic in self._values if topic.partition("/")[0] == name]:
             self._values_size -= self._values.pop(topic)[2]
 
-    def frames(self, verb: str, messages: Iterable[Publication]) -> Iterator[bytes]:
-        """Skips the messages that are too large for this router."""
+    def frames(self, verb: str, messages: Iterable[Publication]) -> Iterator[tuple[bytes, int]]:
+        """Each frame, and the number of its messages. Skips those that are too large for this router."""
         size_max = self.batch.data_size_max
         pairs: list[str | bytes] = []
         room = frame_size = min(FRAME_SIZE, size_max)
         for topic, data, size in messages:
             if size > room and pairs:
-                yield topic_frame(verb, *pairs)
+                yield topic_frame(verb, *pairs), len(pairs) // 2
                 pairs, room = [], frame_size
             if len(data) <= size_max:
                 pairs += topic, data
                 room -= size
         if pairs:
-            yield topic_frame(verb, *pairs)
+            yield topic_frame(verb, *pairs), len(pairs) // 2
 
     def _collect(self) -> None:
         self.batch.is_announced = False

@@ -50,7 +50,7 @@ class Subscriber:
         self._shown_size = 0
 
     def subscribe_frame(self, now: float, size_max: int) -> bytes:
-        options: dict[str, Any] = {"latest": self._latest, "direct": self._direct}
+        options: dict[str, Any] = {"latest": self._latest, "direct": self._direct, "rounds": True}
         if now > self.began:
             options.update(ageMs=int((now - self.began) * 1000), after=self._positions)
         self.was_sent, self._credit = True, 0

@@ -12,6 +12,7 @@ from .messages import JetwayError, not_run, unpack
 from .publications import FRAME_RESERVE, KEPT_SIZE_MAX, Outbox, Publication, checked_name, topic_frame
 from .records import FLUSH, NEXT, PUBLISH, SUBSCRIBE, Call
 from .subscriber import Subscriber
+from .unconfirmed_topics import UnconfirmedTopics
 
 ID_MAX = (1 << 32) - 1
 REPORT_INTERVAL = 1.0  # of messages that were dropped
@@ -31,6 +32,7 @@ class Topics:
         self.is_used = False
         self.has_published = False
         self._on_end, self._on_error, self._at = on_end, on_error, at
+        self._unconfirmed = UnconfirmedTopics()
         self._subscribers: dict[int, Subscriber] = {}
         self._last_id = self._dropped = 0
         self._is_connected = self._is_closed = False
@@ -62,8 +64,8 @@ class Topics:
     def publish(self, name: str, message: Publication, now: float, deadline: float, waiter: Any) -> Call:
         """The call ends when the message is written or kept, and for a new name when the router has accepted it."""
         self._check_usable()
-        if len(message[1]) > self.outbox.batch.data_size_max and (self._is_connected or self._absence):
-            raise self._too_large(message)
+        if (self._is_connected or (self._absence and message[1])) and not self._fits(message):
+            raise self._refusal_of(message)
         self.has_published = True
         if not any(call.kind is PUBLISH for call in self._unwritten.values()):
             self._trim(now)  # their publishers no longer wait for the earlier messages, so nothing else limits those
@@ -115,10 +117,11 @@ class Topics:
 
     # What happens to the connection.
 
-    def greeted(self, has_topics: bool, max_frame: int, now: float) -> None:
+    def greeted(self, has_topics: bool, max_frame: int, now: float, has_numbers: bool = False) -> None:
         self._is_connected, self._absence, self._refusal = has_topics, "", None
         self._must_restore = self.has_published
         self.outbox.batch.data_size_max = max_frame - FRAME_RESERVE
+        self._control += self._unconfirmed.begin_connection(has_topics and has_numbers, max_frame)
         if not has_topics:
             self._refusal = JetwayError("unsupported", "this router has no topics: upgrade it to 0.5.0 or newer")
             self._give_up(self._refusal, "unsupported")
@@ -140,8 +143,9 @@ class Topics:
         self._absence = ""
 
     def lost(self, reason: str, refusal: JetwayError | None, unsent: bool) -> None:
-        if unsent:
+        if unsent and self._taken:
             self.outbox.put_back(self._taken)
+            self._unconfirmed.take_back()
         self._is_connected, self._refusal = False, refusal
         self._control, self._to_repeat, self._taken = [], [], []
         for call in list(self._syncing.values()):
@@ -183,6 +187,8 @@ class Topics:
         verb, *fields = unpack(body)
         if verb == "synced":
             self._synced(*fields[:1])
+        elif verb == "taken":
+            self._unconfirmed.confirm(*fields[:1])
         elif verb == "refused":
             self._refused(*fields[:3])
         elif verb in ("messages", "ended", "warning") and fields and (subscriber := self._subscribers.get(fields[0])):
@@ -201,12 +207,17 @@ class Topics:
         self._report_drops()
         self._taken = self.outbox.take()
         size_max = self.outbox.batch.data_size_max
-        for message in [message for message in self._taken if len(message[1]) > size_max]:
-            self._refuse(checked_name(message[0]), self._too_large(message), self._unwritten)
+        for message in [one for one in self._taken if not 0 < len(one[1]) <= size_max and not self._fits(one)]:
+            self._taken.remove(message)
+            self._refuse(checked_name(message[0]), self._refusal_of(message), self._unwritten)
         if self._must_restore:
             self._must_restore = False
-            self._control += self.outbox.frames("restore", self.outbox.last_values(without=self._taken))
-        self._control += self.outbox.frames("publish", self._taken)
+            for frame, _ in self.outbox.frames("restore", self.outbox.last_values(without=self._taken)):
+                self._control += *self._unconfirmed.announce(), frame
+        self._unconfirmed.begin_write()
+        for frame, count in self.outbox.frames("publish", self._taken):
+            self._control += *self._unconfirmed.announce(), frame
+            self._unconfirmed.keep(frame, count)
 
     def _synced(self, number: int) -> None:
         if call := self._syncing.get(number):
@@ -226,12 +237,18 @@ class Topics:
         if not calls:
             self._on_error(error)
 
-    def _too_large(self, message: Publication) -> JetwayError:
+    def _fits(self, message: Publication) -> bool:
+        return len(message[1]) <= self.outbox.batch.data_size_max if message[1] else self._unconfirmed.is_on
+
+    def _refusal_of(self, message: Publication) -> JetwayError:
+        if not message[1]:
+            return not_run(_error(message[0], "unsupported", "this router can't end a value: upgrade it to 0.6.0"))
         return not_run(_error(message[0], "too-large", f"the data has {len(message[1])} bytes, and the router takes "
                                                        f"{self.outbox.batch.data_size_max}"))
 
     def _trim(self, now: float) -> None:
         count = self.outbox.trim()
+        self._unconfirmed.skip(count)
         if count and not self._dropped:
             self._at(now + REPORT_INTERVAL, self._report_drops, None)
         self._dropped += count
@@ -246,6 +263,7 @@ class Topics:
         """Fails all calls, and reports the unwritten messages for which no call waits."""
         self._report_drops()
         messages = self.outbox.take()
+        self._unconfirmed.skip(len(messages))
         if (count := len(messages) - sum(call.kind is PUBLISH for call in self._unwritten.values())) > 0:
             self._on_error(JetwayError(code_of_report, f"{count} published messages were lost: {error.message}"))
         for name in {topic.partition("/")[0] for topic, _, _ in messages}:

@@ -185,7 +185,10 @@ public:
     // Publishes a message on a topic, such as `video/door`. It never waits for subscribers. The first message of a
     // name waits for the router, and throws JetwayError if that refuses it. Later ones are written in the
     // background. Without a router, the client keeps the newest 8 MiB.
-    void publish(std::string_view topic, const Value& data = {}) { topics().publish(topic, data); }
+    void publish(std::string_view topic, const Value& data = {}) { topics().publish(topic, &data); }
+
+    // Ends the topic's current value on this machine. Subscribers with `latest` get `gone`.
+    void end_value(std::string_view topic) { topics().publish(topic, nullptr); }
 
     // Returns when the router has read all published messages. close() and exit() wait for that, too.
     void flush(Duration timeout = {}) {

@@ -577,7 +577,7 @@ private:
         events_.log(6, "connected as " + address_);
         events_.connected(address_);
         calls_.opened(address_.substr(address_.find('@') + 1), max_frame, has_jobs_);
-        topics_.opened(hello["topics"] == Value(true), max_frame, now);
+        topics_.opened(hello["topics"] == Value(true), max_frame, now, has_flows);
         if (std::exchange(was_greeted_, true)) {
             report_work(false, true, now);
         }

@@ -9,6 +9,7 @@
 
 #include "jetway/detail/frame.h"
 #include "jetway/detail/topic_name.h"
+#include "jetway/detail/unconfirmed_topics.h"
 
 namespace jetway::detail {
 
@@ -17,15 +18,16 @@ public:
     static constexpr std::size_t batch_bytes = std::size_t{64} << 10U;
     static constexpr std::size_t kept_bytes_max = std::size_t{8} << 20U;
 
-    // `data` is one packed value. Returns true if the topic's name is new.
+    // `data` is one packed value, or empty to end the value. Returns true if the topic's name is new.
     bool add(std::string_view topic, std::string_view data) {
-        if (data.size() > data_bytes_max_) {
-            throw too_large(topic, data);
+        if (!fits(data)) {
+            throw refusal(topic, data);
         }
         const bool is_new = remember(topic, data);
         append(topic, data, serial_);
         return is_new;
     }
+    void confirm(std::uint64_t number) { unconfirmed_.confirm(number); }
 
     std::size_t unsent() const { return unsent_; }  // bytes
     std::uint64_t count() const { return serial_; }
@@ -33,11 +35,11 @@ public:
     void write_to(Bytes& output, std::string_view verb = "publish") {
         for (; !batches_.empty(); batches_.pop_front()) {
             Batch& batch = batches_.front();
-            Bytes head;
-            Packer(head).array(1 + 2 * batch.count).text(verb);
-            write_header(output, FrameKind::topic, head.size() + batch.pairs.size());
-            output.insert(output.end(), head.begin(), head.end());
-            output.insert(output.end(), batch.pairs.begin(), batch.pairs.end());
+            unconfirmed_.announce(output);
+            write_pairs(output, verb, batch.pairs, batch.count);
+            if (verb == "publish") {
+                unconfirmed_.keep(batch.pairs, batch.count);
+            }
             if (batch.pairs.capacity() <= 2 * batch_bytes) {
                 batch.pairs.clear();
                 spare_ = std::move(batch.pairs);
@@ -62,14 +64,17 @@ public:
         return dropped;
     }
 
-    // Writes the last values for a new router, and fits the kept messages to its frames.
-    void restore(Bytes& output, std::size_t max_frame,
+    // Writes the unconfirmed messages and the last values for a new connection, and fits the kept
+    // messages to its frames.
+    void restore(Bytes& output, std::size_t max_frame, bool has_numbers,
                  const std::function<void(const JetwayError&)>& report) {
         data_bytes_max_ = max_frame - std::min(max_frame, frame_reserve);
+        can_end_ = has_numbers;
+        unconfirmed_.begin_connection(output, has_numbers, data_bytes_max_ + frame_reserve / 2);
         const std::deque<Batch> kept = std::exchange(batches_, {});
         for (const Last& last : values_) {
             if ((kept.empty() || last.serial < kept.front().first_serial) &&
-                last.data.size() <= data_bytes_max_) {
+                !last.data.empty() && fits(last.data)) {
                 append(last.topic, last.data, last.serial);
             }
         }
@@ -79,8 +84,7 @@ public:
             for (std::uint64_t serial = batch.first_serial; !reader.at_end(); ++serial) {
                 const std::string_view topic = reader.view();
                 const std::string_view data = reader.view();
-                data.size() <= data_bytes_max_ ? append(topic, data, serial)
-                                               : report(too_large(topic, data));
+                fits(data) ? append(topic, data, serial) : report(refusal(topic, data));
             }
         }
     }
@@ -111,7 +115,13 @@ private:
     };
     using Values = std::list<Last>;
 
-    JetwayError too_large(std::string_view topic, std::string_view data) const {
+    bool fits(std::string_view data) const {
+        return data.empty() ? can_end_ : data.size() <= data_bytes_max_;
+    }
+    JetwayError refusal(std::string_view topic, std::string_view data) const {
+        if (data.empty()) {
+            return not_run(JetwayError("unsupported", "this router can't end a value: upgrade it to 0.6.0 or newer"));
+        }
         return not_run(JetwayError("too-large", "a message of `" + std::string(topic) + "` has " +
                                                     std::to_string(data.size()) +
                                                     " bytes, and the router takes at most " +
@@ -134,6 +144,7 @@ private:
         const std::size_t count = batches_.front().count;
         unsent_ -= batches_.front().pairs.size();
         batches_.pop_front();
+        unconfirmed_.skip(count);
         return count;
     }
 
@@ -172,8 +183,10 @@ private:
     }
 
     std::size_t data_bytes_max_ = (std::size_t{16} << 20U) - frame_reserve;
+    bool can_end_ = true;
     std::uint64_t serial_ = 0;
     std::deque<Batch> batches_;
+    UnconfirmedTopics unconfirmed_;
     Bytes spare_;  // the memory of the last batch, for the next one
     std::size_t unsent_ = 0;
     std::set<std::string> names_;

@@ -40,14 +40,17 @@ public:
     // True in a child of fork(). Unlike getpid(), it costs no system call.
     bool is_foreign() const { return forks_ != forks_at_start_; }
 
-    void publish(std::string_view topic, const Value& data) {
+    // Without `data`, it ends the value.
+    void publish(std::string_view topic, const Value* data) {
         Lock lock = enter();
         if (!has_room()) {
             await_room(lock);
         }
         const bool was_idle = topics_.unsent() == 0;
         packed_.clear();
-        Packer(packed_).value(data);
+        if (data != nullptr) {
+            Packer(packed_).value(*data);
+        }
         const bool is_new =
             topics_.publish(topic, {reinterpret_cast<const char*>(packed_.data()), packed_.size()});
         if (is_new && topics_.is_flowing()) {

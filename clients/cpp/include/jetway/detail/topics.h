@@ -22,7 +22,8 @@ public:
 
     explicit Topics(Report report) : report_(std::move(report)) {}
 
-    // `data` is one packed value. Returns true if the topic's name is new. Throws JetwayError.
+    // `data` is one packed value, or empty to end the value. Returns true if the topic's name is new.
+    // Throws JetwayError.
     bool publish(std::string_view topic, std::string_view data) {
         check_usable();
         const bool is_new = publisher_.add(topic, data);
@@ -105,7 +106,7 @@ public:
     void tick(Time now) { finish_by_ = now >= finish_by_ ? Time::max() : finish_by_; }
     Time next_tick() const { return finish_by_; }
 
-    void opened(bool is_supported, std::size_t max_frame, Time now) {
+    void opened(bool is_supported, std::size_t max_frame, Time now, bool has_numbers = false) {
         if (!is_supported) {
             give_up(JetwayError("unsupported", "this machine's router is too old for topics"));
             for (auto& [id, entry] : subscriptions_) {
@@ -116,7 +117,7 @@ public:
         }
         unusable_.reset();
         max_frame_ = max_frame;
-        publisher_.restore(control_, max_frame, report_);
+        publisher_.restore(control_, max_frame, has_numbers, report_);
         state_ = State::held;
         resume(now);
     }
@@ -183,6 +184,8 @@ public:
             if (const auto node = written_syncs_.extract(reader.value().as<std::uint32_t>())) {
                 node.mapped().done(node.mapped().error);
             }
+        } else if (verb == "taken") {
+            publisher_.confirm(reader.value().as<std::uint64_t>());
         } else if (verb == "refused") {
             const std::string name(reader.view());
             refused(name, read_error(reader));
