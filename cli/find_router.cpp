@@ -135,6 +135,31 @@ std::optional<RouterAccess> find_router(const RouterOptions& options, int& exit_
     return access;
 }
 
+void say_waiting(const std::string& where) {
+    complain("waiting for a router at " + where +
+             ": start one with `jetway run`, or name another with --socket");
+}
+
+void wait_for_socket(client::Runtime& runtime, const RouterOptions& options,
+                     const bool& is_stopping, base::Instant deadline) {
+    for (bool first = true; !is_stopping && runtime.now() < deadline; first = false) {
+        const Environment here = read_environment();
+        if (!options.socket.empty() || !here.socket_variable.empty() || !here.sockets.empty() ||
+            (here.fault && here.fault->code != "ENOENT")) {
+            return;
+        }
+        if (first) {
+            say_waiting(here.directory);
+        }
+        runtime.wait_until([&] { return is_stopping; },
+                           runtime.now() + std::chrono::milliseconds(200));
+    }
+}
+
+bool is_lasting(const base::Error& failure) {
+    return failure.code == "bad-frame" || exit_code_of(failure.code) == exit_not_permitted;
+}
+
 int fail_to_connect(const transport::Target& router, const RouterOptions& options,
                     const base::Error& error) {
     const ExitCode code = exit_code_of(error.code);

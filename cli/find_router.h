@@ -36,6 +36,15 @@ base::Result<transport::Target> choose_router(const std::string& socket_option,
 // How to connect to the router. On failure it prints why, and sets `exit_code`.
 std::optional<RouterAccess> find_router(const RouterOptions& options, int& exit_code);
 
+void say_waiting(const std::string& where);
+
+// If no router is named, it can only be found once it has a socket. The loop may set `is_stopping`.
+void wait_for_socket(client::Runtime& runtime, const RouterOptions& options,
+                     const bool& is_stopping, base::Instant deadline);
+
+// True if waiting wouldn't help after this failure to connect.
+bool is_lasting(const base::Error& failure);
+
 // Prints why the connection to the router has failed, and returns the exit code.
 int fail_to_connect(const transport::Target& router, const RouterOptions& options,
                     const base::Error& error);

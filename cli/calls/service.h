@@ -59,7 +59,7 @@ public:
 
     // Returns the exit code.
     int run(client::Client::Handler handler) {
-        wait_for_socket();
+        wait_for_socket(runtime_, options_.router, stopping_, deadline_);
         int exit_code = exit_yes;
         const auto access = stopping_ ? std::nullopt : find_router(options_.router, exit_code);
         if (!access) {
@@ -80,37 +80,13 @@ public:
     }
 
 private:
-    static void say_waiting(const std::string& where) {
-        complain("waiting for a router at " + where +
-                 ": start one with `jetway run`, or name another with --socket");
-    }
-
-    // If no router is named, it can only be found once it has a socket.
-    void wait_for_socket() {
-        for (bool first = true; !stopping_ && runtime_.now() < deadline_; first = false) {
-            const Environment here = read_environment();
-            if (!options_.router.socket.empty() || !here.socket_variable.empty() ||
-                !here.sockets.empty() || (here.fault && here.fault->code != "ENOENT")) {
-                return;
-            }
-            if (first) {
-                say_waiting(here.directory);
-            }
-            runtime_.wait_until([this] { return stopping_; },
-                                runtime_.now() + std::chrono::milliseconds(200));
-        }
-    }
-
     // Waits until the router has the name. Fails if waiting wouldn't help.
     base::Result<void> attach(const transport::Target& router, client::Client::Handler handler) {
         client_->on_cancelled(on_cancelled_);
         client_->serve(options_.entry, options_.concurrency, std::move(handler),
                        [this](const base::Result<void>& result) { on_attached(result); });
         const base::Error& failure = client_->why_closed();
-        const auto is_decided = [&] {
-            return attached_ || failure.code == "bad-frame" ||
-                   exit_code_of(failure.code) == exit_not_permitted;
-        };
+        const auto is_decided = [&] { return attached_ || is_lasting(failure); };
         runtime_.wait_until([&] { return attached_ || !failure.code.empty(); }, deadline_);
         if (!is_decided()) {
             say_waiting(router.text() + " (" + failure.detail + ")");

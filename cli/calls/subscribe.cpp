@@ -1,4 +1,5 @@
 // `jetway subscribe`: prints the messages of topics, as fast as stdout takes them.
+#include <jetway/detail/topic_name.h>
 #include <poll.h>
 #include <unistd.h>
 
@@ -25,7 +26,52 @@ struct SubscribeOptions {
     bool json = false;
     bool raw = false;
     bool to_terminal = false;
+    bool wait_for_router = false;
 };
+
+base::Instant end_of(client::Runtime& runtime, const SubscribeOptions& options) {
+    return options.time_limit == base::Duration::zero() ? base::never
+                                                        : runtime.now() + options.time_limit;
+}
+
+int fail_at_time_limit(const SubscribeOptions& options) {
+    complain("subscribe " + options.filter.text + ": the time of --for is over");
+    return exit_timeout;
+}
+
+// Like reach_router(), but it tries until a signal, the deadline, or the router's refusal.
+std::unique_ptr<client::Client> await_router(client::Runtime& runtime,
+                                             const SubscribeOptions& options,
+                                             base::Instant deadline, int& exit_code) {
+    bool is_stopping = false;
+    const io::Signals signals(runtime.loop(), {SIGINT, SIGTERM}, [&](int) { is_stopping = true; });
+    wait_for_socket(runtime, options.router, is_stopping, deadline);
+    if (!is_stopping && runtime.now() < deadline) {
+        const std::optional<RouterAccess> access = find_router(options.router, exit_code);
+        if (!access) {
+            return nullptr;
+        }
+        auto client = std::make_unique<client::Client>(runtime, access->router, access->options);
+        const base::Error& failure = client->why_closed();
+        const auto is_decided = [&] {
+            return is_stopping || client->is_open() || is_lasting(failure);
+        };
+        if (runtime.wait_until([&] { return is_decided() || !failure.code.empty(); }, deadline) &&
+            !is_decided()) {
+            say_waiting(access->router.text() + " (" + failure.detail + ")");
+            runtime.wait_until(is_decided, deadline);
+        }
+        if (client->is_open() && !is_stopping) {
+            return client;
+        }
+        if (is_lasting(failure)) {
+            exit_code = fail_to_connect(access->router, options.router, failure);
+            return nullptr;
+        }
+    }
+    exit_code = is_stopping ? exit_yes : fail_at_time_limit(options);
+    return nullptr;
+}
 
 std::string show_publication(const client::Publication& message, const SubscribeOptions& options) {
     using envelope::Json;
@@ -51,13 +97,12 @@ std::string show_publication(const client::Publication& message, const Subscribe
 
 class SubscribeCommand {
 public:
-    SubscribeCommand(client::Client& client, const SubscribeOptions& options)
+    SubscribeCommand(client::Client& client, const SubscribeOptions& options,
+                     base::Instant deadline)
         : client_(client),
           runtime_(client.runtime()),
           options_(options),
-          deadline_(options.time_limit == base::Duration::zero()
-                        ? base::never
-                        : runtime_.now() + options.time_limit),
+          deadline_(deadline),
           signals_(runtime_.loop(), {SIGINT, SIGTERM}, [this](int) { is_stopping_ = true; }),
           output_(runtime_.loop(), STDOUT_FILENO) {}
 
@@ -68,8 +113,7 @@ public:
                 !runtime_.wait_until([this] { return is_stopping_ || collect(); }, deadline_) ||
                 !write()) {
                 report_missed();
-                complain(about_ + ": the time of --for is over");
-                return exit_timeout;
+                return fail_at_time_limit(options_);
             }
             if (!options_.filter.latest && runtime_.now() >= next_report_) {
                 report_missed();
@@ -94,8 +138,10 @@ private:
                 failure_ = result.error();
             }
         });
+        const base::Instant limit =
+            options_.wait_for_router ? base::never : runtime_.now() + options_.router.timeout;
         if (!runtime_.wait_until([this] { return is_answered_ || is_stopping_; },
-                                 std::min(deadline_, runtime_.now() + options_.router.timeout))) {
+                                 std::min(deadline_, limit))) {
             failure_ = base::Error{"timeout", "the router did not confirm it in time"};
         }
     }
@@ -190,6 +236,27 @@ private:
     std::optional<base::Error> failure_;
 };
 
+int run_subscribe(const SubscribeOptions& options) {
+    if (const std::string warning = detail::warning_of_filter(options.filter.text);
+        !warning.empty()) {
+        complain(warning);
+    }
+    client::Runtime runtime;
+    int exit_code = exit_yes;
+    if (options.wait_for_router) {
+        const base::Instant deadline = end_of(runtime, options);
+        const auto client = await_router(runtime, options, deadline, exit_code);
+        return client ? SubscribeCommand(*client, options, deadline).run() : exit_code;
+    }
+    if (const auto client = reach_router(runtime, options.router, exit_code)) {
+        return SubscribeCommand(*client, options, end_of(runtime, options)).run();
+    }
+    if (exit_code == exit_no_router) {
+        complain("to wait for a router that has not started yet, add --wait-for-router");
+    }
+    return exit_code;
+}
+
 }  // namespace
 
 void add_subscribe(CLI::App& verb, Context& context) {
@@ -214,6 +281,8 @@ void add_subscribe(CLI::App& verb, Context& context) {
         });
     verb.add_flag("--latest", options->filter.latest, "get only the newest value of each topic");
     verb.add_flag("--direct", options->filter.direct, "get a copy straight from each source");
+    verb.add_flag("--wait-for-router", options->wait_for_router,
+                  "if there is no router yet, wait for it");
     verb.add_option("--count", options->count, "exit after N messages")->type_name("N");
     add_duration(verb, "--for", options->time_limit, "exit after this time, with exit code 5")
         ->default_str("");
@@ -224,10 +293,7 @@ void add_subscribe(CLI::App& verb, Context& context) {
     add_router_options(verb, options->router);
     verb.callback([options, &context] {
         options->to_terminal = context.to_terminal;
-        client::Runtime runtime;
-        if (const auto client = reach_router(runtime, options->router, context.exit_code)) {
-            context.exit_code = SubscribeCommand(*client, *options).run();
-        }
+        context.exit_code = run_subscribe(*options);
     });
 }
 

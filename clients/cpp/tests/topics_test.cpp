@@ -76,6 +76,63 @@ TEST_CASE("a callback that always has another message doesn't starve handlers") 
     CHECK(busy.is_closed());
 }
 
+TEST_CASE("a callback needs no options, and a wildcard of MQTT is a literal with one warning") {
+    const Router router;
+    std::vector<std::string> lines;
+    jetway::Options options;
+    options.log = [&](int level, std::string_view text) {
+        if (level <= 4) {
+            lines.emplace_back(text);
+        }
+    };
+    options.on_error = [](const jetway::JetwayError& why) { FAIL(why.code); };
+    jetway::Client client(router.path(), options);
+    const auto plain = client.subscribe("temp/c#", {});
+    const auto literal = client.subscribe("temp/#", [&](const auto& message) {
+        CHECK(message.topic == "temp/#");
+        client.close();
+    });
+    client.publish("temp/#");
+    client.run();
+    REQUIRE(lines.size() == 1);
+    CHECK(lines[0].find("`**`") != std::string::npos);
+    for (const char* filter : {"#", "+/hall", ">", "*/hall", "**"}) {
+        CHECK_THROWS_WITH(jetway::detail::check_topic(filter, true),
+                          doctest::Contains("can't be a wildcard"));
+    }
+}
+
+TEST_CASE("a subscriber waits for its router on request, until it comes or the client closes") {
+    const std::string path = "/tmp/jetway-test-" + std::to_string(::getpid()) + "-late.sock";
+    const Router router;
+    jetway::Options options;
+    options.timeout = std::chrono::milliseconds(1);
+    options.log = [](int, std::string_view) {};
+    jetway::Client client(path, options);
+    jetway::Subscribing waiting;
+    waiting.wait_for_router = true;
+    std::string code = "waits";
+    std::thread subscriber([&] {
+        try {
+            code = client.subscribe("temp/*", waiting).is_closed() ? "closed" : "open";
+        } catch (const jetway::JetwayError& error) {
+            code = error.code;
+        }
+    });
+    CHECK_THROWS_WITH((void)client.subscribe("temp/*"), doctest::Contains("wait_for_router"));
+    SUBCASE("it comes") {
+        CHECK(::symlink(router.path().c_str(), path.c_str()) == 0);
+        subscriber.join();
+        ::unlink(path.c_str());
+        CHECK(code == "open");
+    }
+    SUBCASE("the client closes") {
+        client.close();
+        subscriber.join();
+        CHECK(code == "closed");
+    }
+}
+
 TEST_CASE("kept messages are fitted to the frames of the next router") {
     constexpr std::size_t max_frame = 10'000;
     std::vector<std::string> reported;

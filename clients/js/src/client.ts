@@ -20,7 +20,7 @@ import { Sent } from "./sent.js";
 import { FIRST_REMINDER } from "./shutdown.js";
 import * as streams from "./streams.js";
 import type { SubscribeOptions } from "./subscriber.js";
-import { type Subscription, TopicCalls } from "./topic_calls.js";
+import { type Subscription, type TopicCallback, TopicCalls } from "./topic_calls.js";
 import { currentTrace, type Trace, within, withTrace } from "./trace.js";
 import type { Listener, Platform, Transport } from "./transport.js";
 import { noParts, Work } from "./work.js";
@@ -137,11 +137,14 @@ export class BaseClient {
     }, { where: platform.where, network: platform.network, token: platform.token, session: platform.session, random: Math.random,
       backlog: platform.alwaysReads ? "deep" : "usual", topics: true });
     this.#topics = new TopicCalls(this.#protocol, {
+      log: this.#log,
+      stopSignal: this.stopSignal,
       timeout: () => options.timeout ?? TIMEOUT,
       turn: () => this.#turn(),
       soon: (work) => platform.soon(work),
       report,
     });
+    this.#protocol.isNeeded = () => this.#topics.isInCallback;
   }
 
   /** The connection's own address. Empty while there is none. */
@@ -312,8 +315,9 @@ export class BaseClient {
   }
 
   /** @internal */
-  subscribe<T = any>(filter: string, options: SubscribeOptions = {}): Subscription<T> & PromiseLike<Subscription<T>> {
-    return this.#topics.subscribe(filter, options);
+  subscribe<T = any>(filter: string, second: SubscribeOptions | TopicCallback = {}, options: SubscribeOptions = {}):
+    Subscription<T> & PromiseLike<Subscription<T>> {
+    return typeof second === "function" ? this.#topics.subscribe(filter, options, second) : this.#topics.subscribe(filter, second);
   }
 
   /**
@@ -323,7 +327,7 @@ export class BaseClient {
   async run(): Promise<void> {
     const stop = this.#platform.onSignal(() => {
       // The handlers of another client may make their calls with this one.
-      this.#protocol.isNeeded = () => !this.#wasClosed && [...inRun].some((other) => other.mayRunHandlers);
+      this.#protocol.isNeeded = () => this.#topics.isInCallback || (!this.#wasClosed && [...inRun].some((other) => other.mayRunHandlers));
       this.#protocol.signalled(this.#options.shutdownTimeout ?? Infinity, performance.now(), FIRST_REMINDER);
       this.#turn();
       this.#stopping.abort();

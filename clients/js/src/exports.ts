@@ -1,5 +1,6 @@
 // What both entries of the package export, besides createClient() and Client.
-export type { ClientEnvelope, ClientError, ClientOptions, HandlerEnvelope, JetwayClient, LatestMessage, LatestSubscription } from "./jetway_client.js";
+export type { CallbackSubscription, ClientEnvelope, ClientError, ClientOptions, ClientSubscribeOptions, HandlerEnvelope, JetwayClient,
+  LatestMessage, LatestSubscription } from "./jetway_client.js";
 export { isJetwayError } from "./jetway_client.js";
 export type { AskedHandler, Call, Handler, Options, Serving } from "./client.js";
 export { type Asked, type Envelope, type Id, Reply, type Served } from "./envelope.js";

@@ -31,18 +31,44 @@ export interface JetwayClient extends BaseClient {
   flush(options?: { timeout?: number; handled?: boolean }): Promise<void>;
 
   /**
+   * Calls `callback` with each message of the topics that match `filter`, in order, and awaits each call. The subscription
+   * lasts until it or the client is closed. Await the result to know that the router has accepted it. A refusal that
+   * nobody awaits goes to `onError`.
+   */
+  subscribe<T = any>(filter: string, callback: (message: TopicMessage<T>) => unknown,
+    options?: ClientSubscribeOptions & { latest?: false }): CallbackSubscription & PromiseLike<CallbackSubscription>;
+
+  /** With `latest`, a slow callback gets the newest value each time. A message's `data` is null if the value is gone. */
+  subscribe<T = any>(filter: string, callback: (message: LatestMessage<T>) => unknown,
+    options?: ClientSubscribeOptions): CallbackSubscription & PromiseLike<CallbackSubscription>;
+
+  /**
    * Subscribes to the topics that match `filter`, such as `temp/*`. Iterate the result at once, or await it first to know
    * that the router has accepted it. It goes on after a reconnect.
    */
-  subscribe<T = any>(filter: string, options?: SubscribeOptions & { latest?: false }): Subscription<T> & PromiseLike<Subscription<T>>;
+  subscribe<T = any>(filter: string, options?: ClientSubscribeOptions & { latest?: false }): Subscription<T> & PromiseLike<Subscription<T>>;
 
   /** With `latest`, a message's `data` is null if the topic's value is gone. */
-  subscribe<T = any>(filter: string, options?: SubscribeOptions): LatestSubscription<T> & PromiseLike<LatestSubscription<T>>;
+  subscribe<T = any>(filter: string, options?: ClientSubscribeOptions): LatestSubscription<T> & PromiseLike<LatestSubscription<T>>;
 }
 
 /** The options of createClient(). */
 export interface ClientOptions extends Options {
   onError?(error: ClientError): void;
+}
+
+/** All options of subscribe(). */
+export interface ClientSubscribeOptions extends SubscribeOptions {
+  /** Awaiting the subscription waits for the router as long as it takes, as serve() does. */
+  waitForRouter?: boolean;
+}
+
+/** A subscription whose messages go to a callback. */
+export interface CallbackSubscription extends Disposable {
+  /** How many messages routers have dropped because this subscriber or its line was too slow. */
+  readonly dropped: number;
+  /** Ends the subscription. The callback gets no further message. */
+  close(): void;
 }
 
 /** A `JetwayError` with all its fields. */

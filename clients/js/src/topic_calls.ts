@@ -3,12 +3,16 @@
 // The promises and iterators of publish(), flush() and subscribe(). topics.ts makes the decisions.
 
 import { JetwayError } from "./error.js";
+import { checkFilter, warningOf } from "./filters.js";
+import type { ClientSubscribeOptions } from "./jetway_client.js";
+import type { Log } from "./log.js";
 import { encodeBorrowed } from "./msgpack.js";
 import type { Protocol } from "./protocol.js";
-import { type Name, packTopic } from "./publisher.js";
+import type { Name } from "./publisher.js";
 import { Sent } from "./sent.js";
-import type { SubscribeOptions, Subscriber, TopicMessage } from "./subscriber.js";
+import type { Subscriber, TopicMessage } from "./subscriber.js";
 import type { Goal } from "./topics.js";
+import { within } from "./trace.js";
 import { setDeadline } from "./work.js";
 
 const BACKLOG_MAX = 256 << 10;
@@ -32,12 +36,17 @@ export interface Subscription<T = any> extends AsyncIterableIterator<TopicMessag
   close(): void;
 }
 
+export type TopicCallback = (message: TopicMessage) => unknown;
+
 interface Host {
+  readonly log: Log;
+  /** Aborts when the shutdown begins. */
+  readonly stopSignal: AbortSignal;
   timeout(): number;
   /** Writes, and sets the timer. */
   turn(): void;
   soon(work: () => void): void;
-  /** A publish() that nobody awaits has failed. */
+  /** A publish() or a subscription that nobody awaits has failed. */
   report(error: JetwayError): void;
 }
 
@@ -47,10 +56,16 @@ export class TopicCalls {
   #written: Sent | undefined; // all calls that wait for the socket share it
   #sliceEnds = 0;
   #inSlice = 0;
+  #runningCallbacks = 0;
 
   constructor(protocol: Protocol, host: Host) {
     this.#protocol = protocol;
     this.#host = host;
+  }
+
+  /** A shutdown waits for a subscription's callback, as for a handler. */
+  get isInCallback(): boolean {
+    return this.#runningCallbacks > 0;
   }
 
   publish(topic: string, data: unknown): Promise<void> {
@@ -82,13 +97,17 @@ export class TopicCalls {
     });
   }
 
-  subscribe(filter: string, options: SubscribeOptions): Subscription & PromiseLike<Subscription> {
+  subscribe(filter: string, options: ClientSubscribeOptions, callback?: TopicCallback): Subscription & PromiseLike<Subscription> {
     const { ahead = 0, signal } = options;
-    packTopic("filter", filter);
+    checkFilter(filter);
     if (!Number.isInteger(ahead) || ahead < 0 || ahead > AHEAD_MAX) {
       throw new TypeError(`ahead must be an integer from 0 to ${AHEAD_MAX}, and not ${ahead}`);
     }
     signal?.throwIfAborted();
+    const warning = warningOf(filter);
+    if (warning !== undefined) {
+      this.#host.log.warnAlways(warning);
+    }
     const now = performance.now();
     this.#protocol.connect(now);
     const subscriber = this.#protocol.topics.subscribe(filter, { ...options }, now);
@@ -96,11 +115,26 @@ export class TopicCalls {
     signal?.addEventListener("abort", abort);
     const ended = new Promise<void>((resolve) => (subscriber.onEnd = resolve)).then(() => signal?.removeEventListener("abort", abort));
     this.#host.turn();
+    let isAwaited = false; // `await` throws the failure, so onError needn't get it
+    if (callback !== undefined) {
+      within(undefined, () => this.#deliver(subscriber, callback)).catch((error) => {
+        if (error instanceof JetwayError && !isAwaited && !signal?.aborted) {
+          this.#host.report(error);
+        }
+      });
+    }
     const untilReady = async () => {
-      await Promise.race([ended, this.wait("subscribed")]).catch((error) => this.#close(subscriber, { error }));
+      isAwaited = true;
+      const waits = options.waitForRouter && !this.#host.stopSignal.aborted;
+      await (waits ? this.#untilRouter(ended) : Promise.race([ended, this.wait("subscribed")]))
+        .catch((error) => this.#close(subscriber, { error: withAdvice(error) }));
       if (subscriber.failure !== undefined) {
         throw subscriber.failure.error;
       }
+      if (waits && subscriber.hasEnded) {
+        throw new JetwayError("closed", "the subscription was closed");
+      }
+      isAwaited = false;
       return this.#iterate(subscriber); // without then(), or `await` would never end
     };
     let ready: Promise<Subscription> | undefined;
@@ -109,6 +143,31 @@ export class TopicCalls {
       return ready.then(resolve, reject);
     };
     return Object.assign(this.#iterate(subscriber), { then });
+  }
+
+  #untilRouter(ended: Promise<void>): Promise<void> {
+    const { stopSignal } = this.#host;
+    let stop = () => {};
+    const stopped = new Promise<void>((_, reject) => (stop = () => reject(new JetwayError("closed", "the client was closed"))));
+    stopSignal.addEventListener("abort", stop);
+    return Promise.race([ended, stopped, this.wait("subscribed", Infinity)]).finally(() => stopSignal.removeEventListener("abort", stop));
+  }
+
+  // Asks for the next message only when the callback has finished, so that `latest` gets the newest one.
+  async #deliver(subscriber: Subscriber, callback: TopicCallback): Promise<void> {
+    for await (const message of this.#iterate(subscriber)) {
+      if (this.#host.stopSignal.aborted) {
+        return;
+      }
+      ++this.#runningCallbacks;
+      try {
+        await callback(message);
+      } catch (error) {
+        this.#host.log.error("subscriber", `the callback of ${subscriber.filter} failed`, error);
+      } finally {
+        --this.#runningCallbacks;
+      }
+    }
   }
 
   #untilAccepted(name: Name, now: number): Promise<void> {
@@ -198,4 +257,9 @@ export class TopicCalls {
     this.#protocol.topics.unsubscribe(subscriber, failure);
     this.#host.turn();
   }
+}
+
+function withAdvice(error: unknown): unknown {
+  return error instanceof JetwayError && error.code === "no-router"
+    ? Object.assign(new JetwayError(error.code, `${error.message}. To wait for the router, pass waitForRouter: true`), error) : error;
 }

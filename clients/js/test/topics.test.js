@@ -1,6 +1,7 @@
 // Topics with a real router. The conformance suite checks the frames, and this file what is special to JavaScript.
 
 import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 
 import { Client } from "../dist/index.js";
@@ -128,4 +129,70 @@ test("a toJSON() may publish", async (test) => {
   const subscription = await client.subscribe("nested");
   await client.publish("nested", ["outer", { toJSON: () => client.publish("nested", "inner") && 1 }]);
   assert.deepEqual([(await subscription.get()).data, (await subscription.get()).data], ["inner", ["outer", 1]]);
+});
+
+test("a subscriber waits for its router on request, until it comes or the client closes", async (test) => {
+  const router = await Router.start(test);
+  await router.kill();
+  const [client, leaving] = [0, 1].map(() => router.client({ timeout: 10 }));
+  const [waiting, given] = [client, leaving].map((one) => Promise.resolve(one.subscribe("temp/*", { waitForRouter: true })));
+  await assert.rejects(async () => client.subscribe("temp/*"), { code: "no-router", message: /waitForRouter: true/ });
+  await Promise.all([assert.rejects(given, { code: "closed" }), leaving.close()]);
+  await router.begin();
+  const subscription = await waiting;
+  await router.client().publish("temp/hall", 21);
+  assert.equal((await subscription.get()).data, 21);
+});
+
+test("a callback is awaited, gets the latest value, outlives its exception, and delays close()", async (test) => {
+  const logged = test.mock.method(console, "error", () => {});
+  const client = (await Router.start(test)).client();
+  const seen = [];
+  await client.subscribe("temp", async ({ data }) => {
+    seen.push(data);
+    if (data === 0) {
+      for (let number = 1; number < 10; ++number) {
+        await client.publish("temp", number);
+      }
+      await client.flush();
+      throw new Error("zero");
+    }
+    client.close();
+    seen.push((await client.request("echo", "finished")).data);
+  }, { latest: true });
+  client.publish("temp", 0);
+  await client.run();
+  assert.deepEqual(seen, [0, 9, "finished"]);
+  assert.deepEqual(logged.mock.calls.map(({ arguments: [text] }) => text), ["jetway: the callback of temp failed:"]);
+});
+
+test("the refusal of a callback's subscription goes to onError, unless await throws it", async (test) => {
+  const router = await Router.start(test, ["tcp"]);
+  const codes = [];
+  let onReport;
+  const reported = new Promise((resolve) => (onReport = resolve));
+  const client = router.client({ onError: ({ code }) => onReport(codes.push(code)) }, router.addresses.tcp);
+  await client.subscribe("temp/*", assert.fail);
+  await router.kill();
+  const file = `${router.folder}/mesh.yml`;
+  writeFileSync(file, readFileSync(file, "utf8").replace("type: local", "type: local, allow: {send: [echo]}"));
+  await router.begin();
+  await reported;
+  await assert.rejects(async () => client.subscribe("temp/*", assert.fail), { code: "forbidden" });
+  await client.request("echo");
+  assert.deepEqual(codes, ["forbidden"]);
+});
+
+test("a wildcard of MQTT or NATS is a literal with one warning", async (test) => {
+  const client = (await Router.start(test)).client({ onError: assert.fail });
+  const warned = test.mock.method(console, "warn", () => {});
+  for (const topic of ["temp/#", "temp/+/+", "temp/>", "temp/c#"]) {
+    const subscription = await client.subscribe(topic);
+    client.publish(topic);
+    assert.equal((await subscription.get()).topic, topic);
+  }
+  assert.deepEqual(warned.mock.calls.map(({ arguments: [text] }) => text.includes("`**`")), [true, true, true]);
+  for (const filter of ["#", "+/hall", ">", "*/hall", "**"]) {
+    assert.throws(() => client.subscribe(filter), { code: "bad-topic", message: /can't be a wildcard/ });
+  }
 });

@@ -23,7 +23,7 @@ from .defaults import CAPABILITIES, WEIGHT
 from .engine import Engine, Lending
 from .map_rule import LOSSES_MAX, MapRule
 from .messages import not_run
-from .protocol import Call, Envelope, JetwayError, Reply, checked_headers
+from .protocol import FOREVER, Call, Envelope, JetwayError, Reply, checked_headers
 from .publications import checked_name, publication_of
 from .records import FLUSH, REQUEST, SEND
 from .shutdown import CLOSE_TIMEOUT, Latch, run_on_thread
@@ -196,14 +196,24 @@ class Client:
         if handled:
             self._call(lambda engine, waiter: engine.core.flush_handled(deadline, waiter))
 
-    def subscribe(self, filter: str, *, latest: bool = False, direct: bool = False, ahead: int = 0) -> Subscription:
+    def subscribe(self, filter: str, callback: Optional[Callable[[Message], Any]] = None, *, latest: bool = False,
+                  direct: bool = False, ahead: int = 0, wait_for_router: bool = False) -> Subscription:
         """Subscribes to topics. After the name, `*` in the filter matches one part, and a final `**` the rest.
 
         It yields new messages in order. With `latest`, it yields each topic's current value, and then always its
         newest, and `ahead` lets so many more be under way. `direct` gets them straight from the publishing machines.
         Returns when the router has the subscription, and raises its refusal.
+        With `wait_for_router`, it waits for the router as long as it takes, as serve() does.
+        A `callback` gets the messages instead, one at a time, in threads of the client's own.
+        Such a subscription lasts until it or the client is closed, and a later refusal goes to `on_error`.
         """
-        return Subscription(subscriber.Subscriber(filter, latest, direct, ahead), self._call, self._client.timeout)
+        state = pubsub.new_subscriber(filter, callback, latest, direct, ahead)
+        timeout = FOREVER if wait_for_router and not self._client.closed else self._client.timeout
+        subscription = Subscription(state, self._call, timeout)
+        if callback is not None:
+            start = functools.partial(pubsub.start_delivery, subscriber=state, callback=callback)
+            self._on_thread(lambda: start(self._client.engine()))
+        return subscription
 
     def run(self) -> None:
         """Serves until close(), SIGTERM or SIGINT, and then closes. Only the main thread heeds signals.
@@ -357,6 +367,8 @@ class Client:
             self._lending = engine.lending = Lending(engine)
             await engine.ended
             self._loop = None
+            for delivery in engine.deliveries:  # the shutdown has given up their callbacks
+                delivery.cancel()
             await asyncio.sleep(0)  # calls that came just before find out that the client is closed
         self._can_join = not greenlets.isolate_event_loop()
         asyncio.set_event_loop(loop)

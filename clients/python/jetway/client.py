@@ -23,7 +23,7 @@ from .publications import checked_name, publication_of
 from .pubsub import Subscription
 from .records import FLUSH
 from .shutdown import CLOSE_TIMEOUT, Latch, Shutdown, run_on_loop
-from .subscriber import Subscriber
+from .subscriber import Message
 from .tasks import start_task
 
 Handler = Callable[[Envelope], Any]
@@ -199,18 +199,24 @@ class Client:
             waiter = engine.loop.create_future()
             await self._end(engine.core.flush_handled(deadline, waiter), waiter)
 
-    def subscribe(self, filter: str, *, latest: bool = False, direct: bool = False, ahead: int = 0) -> Subscription:
+    def subscribe(self, filter: str, callback: Optional[Callable[[Message], Any]] = None, *, latest: bool = False,
+                  direct: bool = False, ahead: int = 0, wait_for_router: bool = False) -> Subscription:
         """Subscribes to topics. After the name, `*` in the filter matches one part, and a final `**` the rest.
 
         It yields new messages in order. With `latest`, it yields each topic's current value, and then always its
         newest, and `ahead` lets so many more be under way. `direct` gets them straight from the publishing machines.
         The subscription begins at once. Await the result to know that the router has it.
+        With `wait_for_router`, that waits for the router as long as it takes, as serve() does.
+        A `callback` gets the messages instead, one at a time, on the loop if it is an `async def`, and otherwise in a thread.
+        Such a subscription lasts until it or the client is closed, and a later refusal goes to `on_error`.
         """
-        subscriber, engine = Subscriber(filter, latest, direct, ahead), self.engine()
+        subscriber, engine = pubsub.new_subscriber(filter, callback, latest, direct, ahead), self.engine()
         engine.proceed()  # earlier messages go first
         engine.core.topics.subscribe(subscriber, time.monotonic())
         engine.proceed()
-        return Subscription(subscriber, engine, self.timeout)
+        if callback is not None:
+            pubsub.start_delivery(engine, subscriber, callback)
+        return Subscription(subscriber, engine, FOREVER if wait_for_router and not self.closed else self.timeout)
 
     async def run(self) -> None:
         """Serves until close(), SIGTERM or SIGINT, and then closes.

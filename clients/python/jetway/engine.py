@@ -29,7 +29,7 @@ from .messages import cancellation_of, error_fields, explain, trace_of
 from .protocol import (Call, Cancelled, Connected, Envelope, Failed, GiveUp, HangUp, JetwayError, Job, Note, Problem,
                        Protocol)
 from .records import OF_TOPICS, Service, is_one_way
-from .subscriber import Subscriber
+from .subscriber import Message, Subscriber
 from .tasks import start_task, with_timeout
 from .unsettled import Failures
 
@@ -74,6 +74,9 @@ class Engine:
         self.lending: Optional[Lending] = None  # only for the blocking client
         self.last_flush: Optional[asyncio.Task[None]] = None  # only for the other one, once it has published
         self._tasks: Dict[Job, asyncio.Task[None]] = {}
+        self.deliveries: Set[asyncio.Task[None]] = set()  # each calls the callback of one subscription
+        self._in_callback: Set[Any] = set()  # those of them for which a shutdown waits
+        self.core.is_needed = lambda: bool(self._in_callback)
         self._latest: Optional[Service] = None  # whose handler began last
         self._beat: Optional[asyncio.TimerHandle] = None  # while handlers work: finds out whether the loop does, too
         self._callbacks: Deque[List[Any]] = deque()  # a function, its argument, and how often to call it
@@ -400,7 +403,7 @@ class Engine:
             self.proceed()
 
     def is_in_handler(self) -> bool:
-        return asyncio.current_task() in self._tasks.values()
+        return asyncio.current_task() in self._tasks.values() or asyncio.current_task() in self._in_callback
 
     def _error_of(self, job: Job, error: BaseException) -> JetwayError:
         if isinstance(error, JetwayError):
@@ -497,6 +500,36 @@ class Engine:
                 name = getattr(function.function, "__name__", "a callback")
                 self._log(logging.ERROR, f"callback {name}", f"{name} raised {type(error).__name__}", error)
         self._calling_back = None
+
+    async def call_subscriber(self, filter: str, callback: Callable[[Message], Any], message: Message) -> None:
+        """Runs a subscription's callback where a handler would run, and logs its exception."""
+        function, task = _Function.of(callback), asyncio.current_task()
+        self._in_callback.add(task)
+        try:
+            await self._run(function, message)
+        except GeneratorExit:
+            raise
+        except BaseException as error:
+            # Before Python 3.11, a task can't tell its own cancellation from that of something that it has awaited.
+            if isinstance(error, asyncio.CancelledError) and getattr(task, "cancelling", lambda: 1)():
+                raise
+            name = type(error).__name__
+            self._log(logging.ERROR, f"failed {filter} {name}", f"the callback of {filter} raised {name}", error)
+            if isinstance(error, (KeyboardInterrupt, SystemExit)) and function.on_loop and in_main_thread():
+                raise  # this ends the program
+        finally:
+            self._in_callback.discard(task)
+
+    def end_delivery(self, task: asyncio.Task[None]) -> None:
+        """Lets a shutdown go on that has waited for the callback."""
+        self.deliveries.discard(task)
+        if not (self._is_ending or self.is_inherited):
+            self.take_back()
+            self.core.tick(time.monotonic())
+            self.proceed()
+
+    def report(self, error: JetwayError) -> None:
+        self._heed(Problem(error))
 
     async def in_thread(self, function: Callable[[Any], Any], argument: Any = None,
                         running: Optional[asyncio.Future[Tuple[Any, Any]]] = None) -> Any:

@@ -11,16 +11,56 @@ import time
 from collections.abc import Callable, Generator
 from typing import Any
 
+from . import trace
 from .engine import Engine, logger
+from .filters import warning_of
 from .messages import JetwayError
 from .records import FLUSH, SUBSCRIBE, Call
 from .subscriber import Message, Subscriber
+from .tasks import start_task
 
 Begin = Callable[[Engine, Any], Call]
+Callback = Callable[[Message], Any]
 
 
 def syncing(kind: str, timeout: float) -> Begin:
     return lambda engine, waiter: engine.core.topics.sync(kind, time.monotonic() + timeout, waiter)
+
+
+def new_subscriber(filter: str, callback: Callback | None, latest: bool, direct: bool, ahead: int) -> Subscriber:
+    if callback is not None and not callable(callback):
+        raise TypeError(f"the callback of {filter} must be a function, not {type(callback).__name__}")
+    subscriber = Subscriber(filter, latest, direct, ahead)
+    subscriber.has_callback = callback is not None
+    if warning := warning_of(filter):
+        logger.warning("%s", warning)
+    return subscriber
+
+
+def _confirming(subscriber: Subscriber, timeout: float) -> Begin:
+    def begin(engine: Engine, waiter: Any) -> Call:
+        if timeout == math.inf and subscriber.error is not None:
+            raise subscriber.error
+        call = syncing(SUBSCRIBE, timeout)(engine, waiter)
+        if timeout == math.inf:
+            subscriber.waits = [one for one in subscriber.waits if one.open] + [call]
+        return call
+    return begin
+
+
+@contextlib.contextmanager
+def _awaiting(subscriber: Subscriber) -> Generator[None, None, None]:
+    """Surrounds the wait for the router's confirmation, and raises the refusal."""
+    subscriber.is_awaited = True
+    try:
+        yield
+    except JetwayError as error:
+        if error.code != "no-router":
+            raise
+        raise JetwayError(error.code, f"{error.message}. To wait for the router, pass wait_for_router=True") from None
+    if subscriber.error is not None:
+        raise subscriber.error
+    subscriber.is_awaited = False
 
 
 def _reading(subscriber: Subscriber, timeout: float | None) -> Begin:
@@ -38,6 +78,30 @@ async def call_on_loop(engine: Engine, begin: Begin) -> None:
         await waiter
     finally:
         engine.core.topics.cancel(call)
+
+
+def start_delivery(engine: Engine, subscriber: Subscriber, callback: Callback) -> None:
+    task = start_task(engine.loop, _deliver(engine, subscriber, callback))
+    engine.deliveries.add(task)
+    task.add_done_callback(engine.end_delivery)
+
+
+async def _deliver(engine: Engine, subscriber: Subscriber, callback: Callback) -> None:
+    """Asks for the next message only when the callback has finished, so that `latest` gets the newest one."""
+    trace.enter(None)  # a handler may have subscribed
+    try:
+        while True:
+            try:
+                message = subscriber.ready.popleft()
+            except IndexError:
+                message = None
+            if message is None:
+                await call_on_loop(engine, _reading(subscriber, None))
+            else:
+                await engine.call_subscriber(subscriber.filter, callback, message)
+    except JetwayError as error:
+        if error.code != "closed" and not subscriber.is_awaited:
+            engine.report(error)
 
 
 def log_failed_flush(error: JetwayError) -> None:
@@ -97,9 +161,8 @@ class Subscription:
 
     async def __aenter__(self) -> Subscription:
         try:
-            await call_on_loop(self._engine, syncing(SUBSCRIBE, self._timeout))
-            if self._subscriber.error is not None:
-                raise self._subscriber.error
+            with _awaiting(self._subscriber):
+                await call_on_loop(self._engine, _confirming(self._subscriber, self._timeout))
         except BaseException:
             await self.close()
             raise
@@ -120,7 +183,8 @@ class Subscription:
         raise StopAsyncIteration
 
     def __del__(self) -> None:
-        _unsubscribe_soon(self._engine, self._subscriber)
+        if not self._subscriber.has_callback:
+            _unsubscribe_soon(self._engine, self._subscriber)
 
 
 class BlockingSubscription:
@@ -133,11 +197,10 @@ class BlockingSubscription:
         def begin(engine: Engine, waiter: Any) -> Call:
             self._engine = engine
             engine.core.topics.subscribe(subscriber, time.monotonic())
-            return syncing(SUBSCRIBE, timeout)(engine, waiter)
+            return _confirming(subscriber, timeout)(engine, waiter)
         try:
-            call(begin)
-            if subscriber.error is not None:
-                raise subscriber.error
+            with _awaiting(subscriber):
+                call(begin)
         except BaseException:
             self.close()
             raise
@@ -181,7 +244,8 @@ class BlockingSubscription:
         raise StopIteration
 
     def __del__(self) -> None:
-        self.close()
+        if not self._subscriber.has_callback:
+            self.close()
 
 
 def _unsubscribe_soon(engine: Engine, subscriber: Subscriber) -> None:

@@ -81,9 +81,9 @@ class Shutdown:
         self._signals += 1
         if self._signals == 1:
             if engine is not None:  # the handlers of another client may make their calls with this one
-                loop = engine.loop
-                engine.core.is_needed = lambda: not self._was_closed and any(
-                    other.loop is loop and other.core.may_run_handlers for other in _in_run)
+                loop, has_own_need = engine.loop, engine.core.is_needed
+                engine.core.is_needed = lambda: has_own_need() or (not self._was_closed and any(
+                    other.loop is loop and other.core.may_run_handlers for other in _in_run))
             self._begin(engine, self._signal_timeout)
             if self._signal_timeout <= DEBOUNCE_TIME:
                 self.log_jobs(engine)

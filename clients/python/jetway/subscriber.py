@@ -6,8 +6,9 @@ from collections import OrderedDict, deque
 from dataclasses import dataclass
 from typing import Any
 
+from .filters import check_filter
 from .messages import JetwayError, unpack
-from .publications import checked_name, topic_frame
+from .publications import topic_frame
 from .records import Call
 
 WINDOW = 256 << 10
@@ -31,7 +32,7 @@ class Subscriber:
     """Any thread may pop from `ready`, and read `error` and `dropped`. The rest belongs to the core."""
 
     def __init__(self, filter: str, latest: bool, direct: bool, ahead: int) -> None:
-        checked_name(filter, is_filter=True)
+        check_filter(filter)
         if not isinstance(ahead, int) or not 0 <= ahead < 1 << 31:
             raise ValueError(f"ahead is {ahead!r}, and must be a number of messages, from 0")
         self.filter = filter
@@ -41,6 +42,9 @@ class Subscriber:
         self.error: JetwayError | None = None  # why it has ended
         self.ready: deque[Message] = deque()
         self.readers: OrderedDict[int, Call] = OrderedDict()  # they wait until `ready` has a message
+        self.waits: list[Call] = []  # they wait for a router without a deadline, and end with the subscription
+        self.is_awaited = False  # a call of the program raises `error`, so on_error needn't get it
+        self.has_callback = False
         self._latest, self._direct = bool(latest), bool(direct)
         self._window, self._step = (1 + ahead, 1) if latest else (WINDOW, CREDIT_STEP)
         self._arrived: deque[tuple[list[Message], int]] = deque()  # each with the credit that it has cost

@@ -271,6 +271,8 @@ class Topics:
     def _end_subscription(self, subscriber: Subscriber, error: JetwayError) -> None:
         self._subscribers.pop(subscriber.id, None)
         subscriber.error = error
+        for call in subscriber.waits:
+            self._end(call, error)
         self._serve(subscriber)
 
     # Calls.

@@ -1,11 +1,13 @@
 """Topics with threads, tasks, signals, forks and exits. clients/conformance tests the protocol."""
 
 import asyncio
+import gc
 import importlib.util
 import itertools
 import math
 import os
 import pathlib
+import queue
 import signal
 import sys
 import threading
@@ -159,6 +161,109 @@ class RealRouter(test_clients.TestCase):
                 while not request.done():
                     await client.publish("other")
                 await request
+
+
+class Subscribers(test_clients.TestCase):
+    def forbid_topics(self):
+        self.world.write("deployment.yml", "machines: {alpha: {terminals: [{name: apps, type: local, allow: {send: [echo, router]}}]}}\n")
+        self.restart()
+
+    def test_a_subscriber_waits_for_its_router_on_request(self):
+        self.router.kill()
+        with self.client(blocking.Client, timeout=0.01) as client, ThreadPoolExecutor() as pool:
+            waiting = pool.submit(client.subscribe, "temp/*", wait_for_router=True)
+            for _ in range(3):
+                with self.refuses_with("no-router") as refused:
+                    client.subscribe("temp/*")
+            self.assertIn("wait_for_router=True", refused.error.message)
+            self.router, = self.world.routers(self.file, ["alpha"])
+            subscription = waiting.result(TIMEOUT)
+            with self.client(blocking.Client) as publisher:
+                publisher.publish("temp/hall", 21)
+            self.assertEqual(subscription.get(TIMEOUT).data, 21)
+
+    @on_a_loop
+    async def test_the_wait_ends_with_the_subscription_and_with_the_client(self):
+        self.router.kill()
+        client = self.client(timeout=0.01)
+        first, second = (client.subscribe("temp/*", wait_for_router=True) for _ in range(2))
+        waits = [asyncio.ensure_future(one) for one in (first, second)]
+        with self.refuses_with("no-router"):
+            await client.subscribe("temp/*")
+        for closed, wait in zip((first, client), waits):
+            await closed.close()
+            with self.refuses_with("closed"):
+                await wait
+
+    def test_a_callback_outlives_its_object_and_its_exception_and_may_close_the_client(self):
+        def note(message):
+            seen.append(message.data)
+            if message.data == 3:
+                raise SystemExit
+            if message.data == 99:
+                client.close()
+                seen.append(client.request("echo", "finished").data)
+
+        seen = []
+        with self.client(blocking.Client) as client, self.client(blocking.Client) as publisher:
+            with self.assertLogs("jetway", "ERROR") as logs:
+                client.subscribe("numbers", note)
+                gc.collect()
+                for number in range(101):
+                    publisher.publish("numbers", number)
+                client.run()
+        self.assertEqual(seen, [*range(100), "finished"])
+        self.assertIn("the callback of numbers raised SystemExit", logs.output[0])
+
+    @on_a_loop
+    async def test_a_slow_callback_gets_the_latest_value(self):
+        async def show(message):
+            seen.put_nowait(message.data)
+            if message.data == 0:
+                for number in range(1, 10):
+                    await client.publish("temp", number)
+                await client.flush()
+            else:
+                await client.close()
+
+        seen = asyncio.Queue()
+        async with self.client() as client:
+            client.subscribe("temp", show, latest=True)
+            gc.collect()
+            await client.publish("temp", 0)
+            self.assertEqual([await seen.get(), await seen.get()], [0, 9])
+
+    def test_a_later_refusal_goes_to_on_error(self):
+        errors = queue.SimpleQueue()
+        with self.client(blocking.Client, on_error=errors.put) as client:
+            client.subscribe("temp/*", print)
+            self.forbid_topics()
+            self.assertEqual(errors.get(timeout=TIMEOUT).code, "forbidden")
+
+    @on_a_loop
+    async def test_the_first_refusal_goes_to_on_error_only_if_nobody_awaits_it(self):
+        self.forbid_topics()
+        errors = asyncio.Queue()
+        async with self.client(on_error=errors.put) as client:
+            with self.refuses_with("forbidden"):
+                await client.subscribe("temp/awaited", print)
+            client.subscribe("temp/other", print)
+            self.assertEqual((await errors.get()).destination, "temp/other")
+
+    def test_a_wildcard_of_mqtt_or_nats_is_a_literal_with_one_warning(self):
+        errors = []
+        with self.client(blocking.Client, on_error=errors.append) as client:
+            for topic in "temp/#", "temp/+/+", "temp/>":
+                with self.assertLogs("jetway", "WARNING") as logs, client.subscribe(topic) as literal:
+                    client.subscribe("temp/c#").close()
+                    client.publish(topic)
+                    self.assertEqual(literal.get(TIMEOUT).topic, topic)
+                self.assertEqual(["`**`" in line for line in logs.output], [True])
+            for filter in "#", "+/hall", ">", "*/hall", "**":
+                with self.refuses_with("bad-topic") as refused:
+                    client.subscribe(filter)
+                self.assertIn("can't be a wildcard", refused.error.message)
+        self.assertEqual(errors, [])
 
 
 class WithoutIO(unittest.TestCase):

@@ -36,3 +36,8 @@ await client.serve("wrong", ({ callId }) => callId.toFixed());
 await client.serve("typed", ({ data }: HandlerEnvelope<string>) => data.trim());
 console.log((await client.requestAll("adder@*")).map(({ error }) => error?.mayHaveRun));
 await client.request("adder").catch((error: unknown) => isJetwayError(error) && [error.mayHaveRun, error.host, error.code]);
+
+(await client.subscribe<number>("temp/*", ({ data }) => data.toFixed(), { waitForRouter: true })).close();
+client.subscribe<number>("temp/*", async (message) => message.gone || message.data.toFixed(), { latest: true });
+// @ts-expect-error: the value may be gone
+client.subscribe<number>("temp/*", ({ data }) => data.toFixed(), { latest: true });

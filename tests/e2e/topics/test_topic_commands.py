@@ -43,6 +43,29 @@ class TopicCommands(TestCase):
         os.mkfifo(self.world.folder / name)
         return self.world.stack.enter_context(open(self.world.folder / name, "r+b", buffering=0))
 
+    def test_a_subscriber_waits_for_its_router_on_request(self):
+        late = self.world.folder / "late.sock"
+        self.assertIn("--wait-for-router", run_jetway("subscribe", "temp/*", socket=late).stderr)
+        waiting, stopped, limited = (
+            self.start(f"subscribe 'temp/*' --socket {late} --wait-for-router {words}", "waiting for a router")
+            for words in ("--count 1", "", "--for 1s"))
+        self.await_exit(limited, 5)
+        stopped.wanted = True
+        stopped.signal(signal.SIGTERM)
+        self.await_exit(stopped)
+        late.symlink_to(self.hub.socket)
+        self.await_text(waiting, "subscribed")
+        self.jetway("publish", "temp/a", "21.5")
+        self.await_exit(waiting)
+        self.assertIn("temp/a: 21.5", waiting.text())
+
+    def test_a_wildcard_of_mqtt_is_a_literal_with_one_warning(self):
+        literal = self.start("subscribe 'temp/#' --count 1", "subscribed")
+        self.jetway("publish", "temp/#", "21.5")
+        self.await_exit(literal)
+        self.assertEqual(literal.text().count("`**`"), 1)
+        self.assertIn("can't be a wildcard", self.jetway("subscribe", "#", code=2))
+
     def test_text_json_and_bytes_arrive_in_each_format(self):
         plain, as_json, raw = (self.start(f"subscribe 'temp/*' --count 5 {words}", "subscribed")
                                for words in (">plain", "--json >json", "--raw >raw"))

@@ -205,7 +205,8 @@ public:
     }
 
     // Subscribes to topics. After the name, `*` matches one part, and a final `**` the rest. Returns when the
-    // router has the subscription, and throws JetwayError if it refuses.
+    // router has the subscription, and throws JetwayError if it refuses. Without a router, it throws `no-router`
+    // after Options::timeout. With `wait_for_router`, it waits until one comes or the shutdown begins.
     //
     // With a `callback`, run() or process() calls it with each message, one at a time, while the Subscription
     // lives. If the router ends such a subscription, Options::on_error gets the reason.
@@ -213,7 +214,15 @@ public:
                                          const detail::Subscribing& subscribing = {},
                                          std::function<void(const detail::TopicMessage&)> callback = {}) {
         detail::TopicEngine& running = topics();
-        return {{engine_, &running}, running.subscribe(filter, subscribing, std::move(callback))};
+        detail::Subscribing asked = subscribing;
+        asked.wait_for_router = asked.wait_for_router && !engine().is_stopping();
+        return {{engine_, &running}, running.subscribe(filter, asked, std::move(callback))};
+    }
+
+    // The same with the default options.
+    template <class Function, class = detail::IfTopicCallback<Function>>
+    [[nodiscard]] detail::Subscription subscribe(const std::string& filter, Function callback) {
+        return subscribe(filter, {}, std::move(callback));
     }
 
     // Calls handlers and callbacks until close(), SIGTERM or SIGINT. After a signal it finishes what has come,

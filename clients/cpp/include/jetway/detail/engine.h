@@ -756,16 +756,17 @@ private:
     Inbox& inbox_ = services_.inbox();
     MapCalls map_calls_;
     Wire wire_;
-    TopicEngine topics_{mutex_,
-                        protocol_.topics(),
-                        wire_,
-                        options_.timeout,
-                        {[this](std::function<void()> task) {
-                             is_jobs_turn_ = true;
-                             add_due(std::move(task));
-                         },
-                         [this](const JetwayError& error) { refused(error); },
-                         [this] { write_log(); }, [this] { return log_.has_lines(); }}};
+    TopicEngine topics_{
+        mutex_,
+        protocol_.topics(),
+        wire_,
+        options_.timeout,
+        {[this](std::function<void()> task) {
+             is_jobs_turn_ = true;
+             add_due(std::move(task));
+         },
+         [this](const JetwayError& error) { refused(error); }, [this] { write_log(); },
+         [this] { return log_.has_lines(); }, [this](const std::string& text) { log(4, text); }}};
 };
 
 }  // namespace jetway::detail

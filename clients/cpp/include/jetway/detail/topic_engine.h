@@ -4,10 +4,15 @@
 #include <condition_variable>
 #include <cstdlib>
 #include <memory>
+#include <type_traits>
 
 #include "jetway/detail/wire.h"
 
 namespace jetway::detail {
+
+// Keeps `subscribe(filter, {})` from being taken for a call with a callback.
+template <class Function>
+using IfTopicCallback = std::enable_if_t<std::is_invocable_v<Function&, const TopicMessage&>>;
 
 // The users of one subscription share this. The engine's mutex protects it.
 struct SubscriptionState {
@@ -28,6 +33,7 @@ public:
         std::function<void(const JetwayError&)> report;
         std::function<void()> write_log;
         std::function<bool()> has_log;
+        std::function<void(const std::string&)> warn;
     };
 
     TopicEngine(std::mutex& mutex, Topics& topics, Wire& wire, Duration timeout, Owner owner)
@@ -94,14 +100,26 @@ public:
         check_topic(filter, true);
         State state = std::make_shared<SubscriptionState>();
         Lock lock = enter();
+        if (const std::string warning = warning_of_filter(filter); !warning.empty()) {
+            owner_.warn(warning);
+            leave(lock);
+            lock.lock();
+        }
         const Time deadline = deadline_after(timeout_);
         turned_.wait_until(lock, deadline, [this] { return !topics_.is_starting(); });
         state->id =
             topics_.subscribe(filter, options, Clock::now(), [this, state] { notify(state); });
-        if (const auto error = sync(lock, {{}, {}, state->id},
+        if (auto error = options.wait_for_router
+                             ? await_router(lock, state->id)
+                             : sync(lock, {{}, {}, state->id},
                                     std::chrono::ceil<Duration>(deadline - Clock::now()))) {
             topics_.unsubscribe(state->id);
             wire_.flush();
+            if (error->code == "no-router") {
+                error = JetwayError(
+                    error->code,
+                    error->message + ". To wait for the router, set Subscribing::wait_for_router");
+            }
             throw JetwayError(*error);
         }
         state->callback = std::move(callback);
@@ -206,6 +224,28 @@ private:
                            "no router has confirmed it in time");
     }
 
+    // Waits until a router has taken or refused the subscription, or the shutdown has ended it.
+    std::optional<JetwayError> await_router(Lock& lock, std::uint32_t subscription) {
+        struct Outcome {
+            bool is_done = false;
+            std::optional<JetwayError> error = JetwayError("closed", "the client has been closed");
+        };
+        const auto outcome = std::make_shared<Outcome>();  // the program's log function may throw
+        const auto done = [outcome](const auto& error) { *outcome = {true, error}; };
+        const std::uint32_t id = topics_.sync({done, {}, subscription});
+        wire_.flush();
+        while (!outcome->is_done && topics_.has(subscription)) {
+            if (owner_.has_log()) {
+                leave(lock);
+                lock.lock();
+            } else {
+                turned_.wait(lock);
+            }
+        }
+        topics_.forget_sync(id);
+        return outcome->error;
+    }
+
     std::optional<TopicMessage> take(const SubscriptionState& state) {
         while (true) {
             const bool had_output = topics_.has_control_output();
@@ -240,6 +280,9 @@ private:
     void notify(const State& state) {
         state->dropped = std::max(state->dropped, topics_.dropped(state->id));
         state->changed.notify_all();
+        if (!topics_.has(state->id)) {
+            turned_.notify_all();  // for await_router()
+        }
         if (state->callback && topics_.has(state->id) && !std::exchange(state->is_due, true)) {
             schedule(state);
         }

@@ -13,6 +13,27 @@ inline std::string_view name_of_topic(std::string_view topic) {
     return topic.substr(0, topic.find('/'));
 }
 
+// MQTT and NATS have these wildcards. Here they are ordinary text.
+inline bool is_foreign_wildcard(std::string_view part) {
+    return part == "#" || part == "+" || part == ">";
+}
+
+inline constexpr const char* wildcards_advice =
+    "After the name, `*` matches one part, and a final `**` the rest";
+
+// Returns an empty text unless a part of the filter is a wildcard of MQTT or NATS.
+inline std::string warning_of_filter(std::string_view filter) {
+    for (std::string_view rest = filter.substr(name_of_topic(filter).size()); !rest.empty();) {
+        const std::string_view part = name_of_topic(rest.substr(1));
+        if (is_foreign_wildcard(part)) {
+            return "`" + std::string(filter) + "` has the part `" + std::string(part) +
+                   "`, which is no wildcard and matches only itself. " + wildcards_advice;
+        }
+        rest.remove_prefix(1 + part.size());
+    }
+    return {};
+}
+
 // Throws JetwayError `bad-topic`.
 inline void check_topic(std::string_view topic, bool is_filter) {
     constexpr std::size_t topic_bytes_max = 512;
@@ -23,18 +44,23 @@ inline void check_topic(std::string_view topic, bool is_filter) {
         throw not_run(JetwayError(
             "bad-topic", "a topic has at most 512 bytes of UTF-8, and no control characters"));
     }
-    const auto wrong = [topic](const char* why) {
+    const auto wrong = [topic](const std::string& why) {
         return not_run(JetwayError("bad-topic", "`" + std::string(topic) + "` " + why));
     };
     const auto is_alphanumeric = [](char c) {
         return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
     };
     const std::string_view name = name_of_topic(topic);
+    const std::string needs_name = "must begin with the name of a service, as in video/door";
+    if (is_filter && (name == "*" || name == "**" || is_foreign_wildcard(name))) {
+        throw wrong(needs_name + ". The first part is a name and can't be a wildcard. " +
+                    wildcards_advice);
+    }
     if (name.empty() || name.size() > name_bytes_max || !is_alphanumeric(name.front()) ||
         !std::all_of(name.begin(), name.end(), [&](char c) {
             return is_alphanumeric(c) || c == '.' || c == '_' || c == '-';
         })) {
-        throw wrong("must begin with the name of a service, as in video/door");
+        throw wrong(needs_name);
     }
     if (name == "router" || name == "echo" || name.rfind("client-", 0) == 0) {
         throw wrong("begins with a name that belongs to the routers");
