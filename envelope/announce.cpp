@@ -207,6 +207,7 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
             : key == "waitMs"      ? cursor.read_unsigned(catalog.wait_ms)
             : key == "flows"       ? cursor.read_boolean(catalog.flows)
             : key == "topics"      ? cursor.read_boolean(catalog.takes_feeds)
+            : key == "hidesKeys"   ? cursor.read_boolean(catalog.hides_keys)
             : key == "direct"      ? cursor.read_boolean(catalog.direct)
             : key == "filters"     ? cursor.read_boolean(catalog.filters)
             : key == "ephemeral"   ? cursor.read_boolean(catalog.ephemeral)
@@ -415,7 +416,7 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
                (catalog.ephemeral ? 1U : 0U) + (catalog.takes_feeds ? 1U : 0U) +
                (catalog.role_proof.empty() && !catalog.confined ? 0U : 1U) +
                (catalog.farewell.empty() ? 0U : 1U) + (catalog.flows ? 1U : 0U) +
-               (catalog.wait_ms != 0 ? 1U : 0U));
+               (catalog.wait_ms != 0 ? 1U : 0U) + (catalog.hides_keys ? 1U : 0U));
     packer.text("machineId").text(catalog.machine_id);
     packer.text("incarnation").number(catalog.incarnation);
     packer.text("revision").number(catalog.revision);
@@ -446,6 +447,9 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
     }
     if (catalog.takes_feeds) {
         packer.text("topics").boolean(true);
+    }
+    if (catalog.hides_keys) {
+        packer.text("hidesKeys").boolean(true);
     }
     if (catalog.ephemeral) {
         packer.text("ephemeral").boolean(true);

@@ -96,6 +96,7 @@ struct Catalog {
     std::string farewell{};    // why an agent leaves, in its own words
     bool confined = false;     // its neighbours set this by its certificate
     bool takes_feeds = false;  // its router knows topics
+    bool hides_keys = false;   // its router adds `hideKeys` to a request for `topics` if need be
     // The names that it publishes. In `raw` they are services at topic_address, so that older routers
     // filter them and pass them on.
     std::vector<CatalogService> topics{};

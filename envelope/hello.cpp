@@ -17,6 +17,8 @@ namespace {
 using base::Error;
 using base::Result;
 
+constexpr std::size_t program_bytes_max = 64;
+
 constexpr std::array<std::string_view, 32> hello_keys = {
     "protocol",     "role",    "machineId", "incarnation",  "services", "token",     "session",
     "received",     "address", "limits",    "catalogParts", "streams",  "carries",   "connect",
@@ -136,6 +138,11 @@ bool read_hello_key(Cursor& cursor, std::string_view key, Hello& hello, bool& ro
     }
     if (key == "earlier") {
         return cursor.read_unsigned(hello.earlier);
+    }
+    if (std::string_view program; key == "program") {
+        const bool is_text = cursor.read_text(program);
+        hello.program = base::utf8_prefix(program, program_bytes_max);
+        return is_text || cursor.skip();
     }
     if (key == "topics") {
         return cursor.read_boolean(hello.topics);

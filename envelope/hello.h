@@ -57,6 +57,7 @@ struct Hello {
     bool topics = false;      // the sender understands TOPIC
     bool flows = false;       // the sender understands SETTLED, FLOW and PROGRESS
     std::uint64_t earlier = 0;  // envelopes that earlier connections of this session have brought
+    std::string program{};      // the name of a client's program, for people
 };
 
 // Errors have the code `bad-hello`. A reserved name, too many services, a key that comes twice, and

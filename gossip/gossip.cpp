@@ -261,6 +261,7 @@ void Gossip::replace_own_catalog(std::uint64_t incarnation, std::uint64_t revisi
     catalog->flows = true;
     catalog->wait_ms = static_cast<std::uint64_t>(mesh_wait_ / std::chrono::milliseconds(1));
     catalog->takes_feeds = true;
+    catalog->hides_keys = true;
     for (const std::string& name : own_topics_) {
         catalog->topics.emplace_back().service.name = name;
     }

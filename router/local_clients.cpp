@@ -128,6 +128,7 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
         of_.options.machine);
     connection.terminal.accept(connection.client, hello);
     connection.knows_calls = hello.calls;
+    connection.program = hello.program;
     if (hello.calls) {
         connection.forwarding.work.expect_answers();
     }

@@ -85,6 +85,21 @@ Json percentile(const Json& before, const Json& after, double share) {
     return nullptr;
 }
 
+// Empty if the router has never carried a topic.
+Json topic_rates(const Span& span, const Json& after) {
+    const Json& now = object_at(after, "topics");
+    const Json& then = object_at(span.before(), "topics");
+    if (number_at(now, "published") == 0 && number_at(now, "received") == 0 &&
+        number_at(now, "subscriptions") == 0) {
+        return Json::object();
+    }
+    Json all = Json::object();
+    for (const std::string key : {"published", "publishedBytes", "received", "sent", "dropped"}) {
+        all[key + "PerSecond"] = span.rate(then, now, key);
+    }
+    return all;
+}
+
 }  // namespace
 
 Json rates(const Json& before, const Json& after) {
@@ -148,6 +163,7 @@ Json rates(const Json& before, const Json& after) {
             {"refusedPerSecond", refused_in_all},
             {"waiting", number_at(envelopes, "waiting")},
             {"messages", object_at(after, "messages")},
+            {"topics", topic_rates(span, after)},
             {"queuedBytes", queued},
             {"streams", number_at(streams, "open")},
             {"streamBytesPerSecond", span.rate(streams_then, streams, "sentBytes") +
@@ -168,6 +184,7 @@ std::string top_text(const std::vector<Json>& routers, bool colour) {
     Json links = Json::array();
     Json refusals = Json::array();
     Json messages = Json::array();
+    Json topics = Json::array();
     for (const Json& router : routers) {
         const std::string machine = text_at(router, "machineId");
         Json& row = machines.emplace_back(router);
@@ -183,6 +200,9 @@ std::string top_text(const std::vector<Json>& routers, bool colour) {
         if (const Json& own = object_at(router, "messages");
             std::ranges::any_of(own, [](const Json& count) { return count != 0; })) {
             messages.emplace_back(own)["router"] = machine;
+        }
+        if (const Json& own = object_at(router, "topics"); !own.empty()) {
+            topics.emplace_back(own)["router"] = machine;
         }
         for (const auto& [code, rate] : object_at(router, "refused").items()) {
             Json& refusal = refusals.emplace_back(rate);
@@ -234,6 +254,12 @@ std::string top_text(const std::vector<Json>& routers, bool colour) {
                    {"RESENT", "resent", Form::count},
                    {"RELEASED", "released", Form::count},
                    {"FAILED", "failed", Form::count}});
+    add(topics, {{"MACHINE", "router"},
+                 {"PUBLISHED/s", "publishedPerSecond", Form::rate},
+                 {"BYTES/s", "publishedBytesPerSecond", Form::bytes},
+                 {"IN/s", "receivedPerSecond", Form::rate},
+                 {"OUT/s", "sentPerSecond", Form::rate},
+                 {"DROPPED/s", "droppedPerSecond", Form::rate}});
     add(refusals, {{"MACHINE", "router"},
                    {"REFUSED", "code"},
                    {"PER SECOND", "perSecond", Form::rate},

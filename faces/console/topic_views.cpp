@@ -1,5 +1,7 @@
 #include "faces/console/topic_views.h"
 
+#include <set>
+
 #include "faces/console/fields.h"
 #include "faces/console/table.h"
 #include "faces/console/text.h"
@@ -24,6 +26,11 @@ bool happened_lately(const Json& row, std::string_view age_key) {
 
 std::string subscriber_name(const Json& row) {
     return (text_at(row, "kind") == "feed" ? "feed to " : "") + text_at(row, "name");
+}
+
+std::string filter_text(const Json& row) {
+    const bool has_key = flag_at(row, "hidden") && text_at(row, "kind") != "feed";
+    return text_at(row, "filter") + (has_key ? " (hidden)" : "");
 }
 
 Table publishers_table(const Json& answer) {
@@ -53,10 +60,23 @@ Table subscribers_table(const Json& answer) {
     for (const Json& row : list_at(answer, "subscribers")) {
         const Tone drops = happened_lately(row, "lastDropMs") ? Tone::bad : Tone::plain;
         const bool waits = number_at(row, "waiting") > 0;
-        table.add({text_at(row, "filter"), text_at(row, "mode"), subscriber_name(row),
+        table.add({filter_text(row), text_at(row, "mode"), subscriber_name(row),
                    known_count(row, "sent"), known_count(row, "replaced"),
                    Cell(known_count(row, "dropped"), drops), known_count(row, "waiting"),
                    waits ? format_age(number_at(row, "oldestWaitingMs")) : ""});
+    }
+    return table;
+}
+
+Table programs_table(const Json& answer) {
+    Table table({"CLIENT", "PROGRAM", {"PID", true}});
+    std::set<std::string> listed;
+    for (const Json& row : list_at(answer, "subscribers")) {
+        const std::string program = text_at(row, "program");
+        const std::string pid = text_at(row, "pid");
+        if ((!program.empty() || !pid.empty()) && listed.insert(text_at(row, "name")).second) {
+            table.add({text_at(row, "name"), std::string(base::utf8_prefix(program, 40)), pid});
+        }
     }
     return table;
 }
@@ -65,7 +85,7 @@ Table wants_table(const Json& answer) {
     Table table({"WANTED", "MODE", "SOURCE", "VIA", "PROTECTED", "PROBLEM"});
     for (const Json& row : list_at(answer, "wants")) {
         const std::string problem = text_at(row, "problem");
-        table.add({text_at(row, "filter"), text_at(row, "mode"), text_at(row, "source"),
+        table.add({filter_text(row), text_at(row, "mode"), text_at(row, "source"),
                    text_at(row, "via"), flag_at(row, "protected") ? "yes" : "no",
                    Cell(problem, problem.empty() ? Tone::plain : Tone::bad)});
     }
@@ -74,13 +94,16 @@ Table wants_table(const Json& answer) {
 
 }  // namespace
 
-std::string topics_text(const Json& answer, bool colour) {
+std::string topics_text(const Json& answer, const std::string& name, bool colour) {
     std::string text;
-    for (const Table& table :
-         {publishers_table(answer), subscribers_table(answer), wants_table(answer)}) {
+    for (const Table& table : {publishers_table(answer), subscribers_table(answer),
+                               programs_table(answer), wants_table(answer)}) {
         text += table.empty() ? "" : table.text(colour) + "\n";
     }
-    if (text.empty()) {
+    if (!name.empty() && list_at(answer, "publishers").empty()) {
+        text += "nobody publishes `" + printable(name) + "`" +
+                (text.empty() ? ", and it has no subscribers at this router\n" : "\n");
+    } else if (text.empty()) {
         text = "no publishers in the mesh, and no subscribers at this router\n";
     }
     if (const std::uint64_t omitted = number_at(answer, "omitted"); omitted > 0) {
@@ -139,6 +162,18 @@ void find_topic_troubles(const RouterAnswers& router, std::vector<Finding>& foun
             found.back().is_denied_call = problem.starts_with("forbidden");
         }
     }
+}
+
+Json without_filters(Json doctor) {
+    for (Json& row : doctor["findings"]) {
+        if (text_at(row, "look").starts_with("jetway topics")) {
+            row["what"] = "it loses messages of topics, or can't get them";
+            if (row.contains("kind")) {
+                row["kind"] = "topics";
+            }
+        }
+    }
+    return doctor;
 }
 
 }  // namespace jetway::console

@@ -8,11 +8,14 @@
 
 namespace jetway::console {
 
-std::string topics_text(const envelope::Json& answer, bool colour);
+// `name` is the one that was asked for, or empty.
+std::string topics_text(const envelope::Json& answer, const std::string& name, bool colour);
 
 // Tells from a router's `status` whether `doctor` needs its `topics`. An older router is not asked.
 bool may_have_topic_troubles(const envelope::Json& status);
 // Reports recent drops and evictions, and wants that keep failing. Replaced values are normal.
 void find_topic_troubles(const RouterAnswers& router, std::vector<Finding>& found);
+// The JSON of `doctor` for a reader who may not see filters.
+envelope::Json without_filters(envelope::Json doctor);
 
 }  // namespace jetway::console

@@ -252,14 +252,18 @@ Made make_routes(const Words& words) {
 
 Made make_topics(const Words& words) {
     Json args;
-    if (const std::string name = words.word(0); !name.empty()) {
+    const std::string name = words.word(0);
+    if (!name.empty()) {
         if (const Result<void> valid = check_service(name); !valid) {
             return valid.error();
         }
         args["name"] = name;
     }
+    const auto text = [name](const Json& answer, bool colour) {
+        return topics_text(answer, name, colour);
+    };
     return make_view(
-        {.request = "topics", .args = args, .text = topics_text, .json = words.has("--json")});
+        {.request = "topics", .args = args, .text = text, .json = words.has("--json")});
 }
 
 Made make_graph(const Words& words) {

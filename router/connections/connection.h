@@ -124,6 +124,7 @@ struct Connection {
     // Only for services and clients.
     std::string client;                    // `client-<number>`, never used again by this router
     std::string address;                   // client@machine
+    std::string program;                   // as its HELLO says; may be empty
     base::Bytes source_entry;              // `source` and this address, as msgpack
     const TerminalRules* rules = nullptr;  // of its local terminal, or null if it has none
     std::string connect;                   // the service that its connection shall lead to

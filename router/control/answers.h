@@ -126,6 +126,8 @@ nlohmann::ordered_json cut_off_json(const RouterState& router, std::string_view 
 // `pools` and `workers` of the answer to `pools`. An empty `service` stands for all.
 nlohmann::ordered_json pools_json(const RouterState& router, std::string_view service = {});
 nlohmann::ordered_json topic_totals_json(const RouterState& router);
+// The totals, and the names that this machine's programs publish or subscribe to.
+nlohmann::ordered_json topic_statistics_json(const RouterState& router);
 nlohmann::ordered_json direct_links_json(const RouterState& router);
 nlohmann::ordered_json direct_counters_json(const RouterState& router);
 // Whether traffic to that machine is direct. Null in a mesh whose file has all links.

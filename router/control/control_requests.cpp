@@ -54,7 +54,9 @@ const std::vector<RequestKind>& request_kinds() {
          .list = "pools"},
         {.name = "topics",
          .summary = "Show who publishes and subscribes, and who falls behind",
-         .arguments = {{"name", Type::text, "only the topics of this name"}},
+         .arguments = {{"name", Type::text, "only the topics of this name"},
+                       {"keys", Type::flag, "with name: also its keys at this machine"},
+                       {"match", Type::text, "only the keys that contain this text"}},
          .respond = answer_topics,
          .list = "subscribers"},
         {.name = "statistics",
@@ -272,7 +274,10 @@ RequestTraits traits_of_request(base::ByteView data) {
     }
     const base::Result<ControlRequest> asked = read_control_request(data);
     return {.changes_router = asked && asked->changes_router(),
-            .is_open_to_all = asked && asked->name == "explain" && asked->flag("partial")};
+            .is_open_to_all = asked && asked->name == "explain" && asked->flag("partial"),
+            .topic_name = asked && asked->name == "topics"
+                              ? std::optional<std::string>(asked->text("name"))
+                              : std::nullopt};
 }
 
 base::Error no_such_request(std::string_view name) {

@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -23,6 +24,9 @@ struct ControlRequest {
     std::map<std::string, std::string, std::less<>> texts{};      // arguments that are str
     std::map<std::string, bool, std::less<>> flags{};             // arguments that are bool
     std::map<std::string, std::uint64_t, std::less<>> numbers{};  // arguments that are uint
+    // Requests sets this for `topics`. Without it, the answer has no keys and no filters.
+    std::function<bool(std::string_view name)> may_see_keys{};
+    bool is_readable_by_relays = false;  // the answer takes no tunnel
 
     bool flag(std::string_view key) const {
         const auto found = flags.find(key);

@@ -5,6 +5,7 @@
 
 #include "envelope/address.h"
 #include "envelope/json.h"
+#include "router/connections/key_rights.h"
 #include "router/services/registrations.h"
 
 namespace jetway::router {
@@ -23,6 +24,38 @@ Answer partial_explanation(const Answer& whole) {
     envelope::append_json(part,
                           {{"schema", "jetway.explain/1"}, {"policy", is_pool ? "pool" : ""}});
     return part;
+}
+
+ControlRequest from_visitor(ControlRequest request, const Options& options, const Arrival& who) {
+    request.may_see_keys = [&options, who](std::string_view name) {
+        return may_visitor_see_keys(options, who, name);
+    };
+    return request;
+}
+
+// The router of another machine has judged its own user, if its catalog says that it does so. An
+// answer that goes to a third party has no keys.
+ControlRequest from_envelope(ControlRequest request, const RouterState& router,
+                             const envelope::EnvelopeView& envelope, const Transit& transit) {
+    if (envelope.answer_to() != envelope.source) {
+        return request;
+    }
+    if (transit.trust == Trust::local) {
+        request.may_see_keys = [&router, id = transit.from](std::string_view name) {
+            const Connection* from = router.connections.find(id);
+            return from != nullptr && !from->terminal.is_router() &&
+                   may_see_keys(router.options, from->rules, name);
+        };
+        return request;
+    }
+    const std::string machine(envelope::split_address(envelope.source).machine);
+    request.is_readable_by_relays = transit.trust == Trust::link;
+    request.may_see_keys = [&router, machine](std::string_view name) {
+        const auto known = router.gossip.find(machine, gossip::RouteOrder::selected_first);
+        return known && known->catalog != nullptr && known->catalog->hides_keys &&
+               router.options.access.may_call(name, machine);
+    };
+    return request;
 }
 
 }  // namespace
@@ -113,6 +146,11 @@ Requests::Make Requests::begin(const envelope::EnvelopeView& envelope, const Tra
             };
         }
     }
+    if (request->name == "topics") {
+        return [this, asked = from_envelope(*request, state_, envelope, transit)](const AnswerTo&) {
+            return respond(asked);
+        };
+    }
     const RequestKind* kind = find_request(request->name);
     const RequestKind::Answer how = kind != nullptr ? kind->answer : RequestKind::Answer::direct;
     if (how == RequestKind::Answer::reports) {
@@ -178,7 +216,7 @@ Answer Requests::ask(const ControlRequest& request, const Arrival& who, base::In
     }
     std::optional<Answer> answer;
     queue_.carry_out([&] {
-        answer = respond(request);
+        answer = respond(from_visitor(request, state_.options, who));
         return *answer ? (*answer)->size() : 0;
     });
     return std::move(*answer);
@@ -187,7 +225,7 @@ Answer Requests::ask(const ControlRequest& request, const Arrival& who, base::In
 void Requests::ask_in_turn(const ControlRequest& request, const Arrival& who,
                            const std::string& source, base::Instant now,
                            std::function<void(const Answer&)> then) {
-    const auto work = [this, request, then] {
+    const auto work = [this, request = from_visitor(request, state_.options, who), then] {
         const Answer answer = respond(request);
         then(answer);
         return answer ? answer->size() : 0;

@@ -543,7 +543,7 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
     answer["severalPrimaries"] = several_primaries_json(router);
     answer["withoutPrimary"] = without_primary_json(router);
     answer["workerPools"] = pools_json(router);
-    answer["topics"] = topic_totals_json(router);
+    answer["topics"] = topic_statistics_json(router);
     answer["missedEvents"] = router.forwarder.counters().missed_events;
     answer["discarded"] = router.forwarder.counters().discarded;
     answer["messages"] = messages_json(router.forwarder);

@@ -1,7 +1,10 @@
 #include "router/forwarding/address_check.h"
 
 #include "envelope/address.h"
+#include "envelope/cursor.h"
 #include "envelope/flow.h"
+#include "envelope/packer.h"
+#include "router/connections/key_rights.h"
 
 namespace jetway::router {
 
@@ -20,11 +23,7 @@ bool asks_own_router(const envelope::EnvelopeView& view, std::string_view home) 
            view.destination == envelope::make_address("router", home) && !view.is_answer();
 }
 
-// Adds a key to the envelope, whose new body is in `body`.
-std::optional<AddressCheck::Wrong> add_key(Transit& transit, base::Bytes& body,
-                                           base::ByteView entry) {
-    body.clear();
-    envelope::append_with_key(body, transit.body, transit.view, entry);
+std::optional<AddressCheck::Wrong> replace_body(Transit& transit, const base::Bytes& body) {
     transit.body = body;
     transit.owner = nullptr;
     transit.parsed = false;
@@ -32,6 +31,31 @@ std::optional<AddressCheck::Wrong> add_key(Transit& transit, base::Bytes& body,
         return AddressCheck::Wrong{Refusal::bad_envelope, wrong};
     }
     return std::nullopt;
+}
+
+// Adds a key to the envelope, whose new body is in `body`.
+std::optional<AddressCheck::Wrong> add_key(Transit& transit, base::Bytes& body,
+                                           base::ByteView entry) {
+    body.clear();
+    envelope::append_with_key(body, transit.body, transit.view, entry);
+    return replace_body(transit, body);
+}
+
+// Adds a last `args` to a request, which overrules earlier ones. The new body is in `body`.
+std::optional<AddressCheck::Wrong> ask_to_hide_keys(Transit& transit, base::Bytes& body) {
+    const base::ByteView data = transit.view.data;
+    envelope::Cursor entries(data);
+    std::uint32_t count = 0;
+    if (!entries.read_map(count)) {
+        return AddressCheck::Wrong{Refusal::bad_envelope, "a request to a router is a map"};
+    }
+    const auto begin = static_cast<std::size_t>(data.data() - transit.body.data());
+    body.clear();
+    envelope::Packer packer(body);
+    packer.raw(transit.body.first(begin)).map(count + 1).raw(entries.rest());
+    packer.text("args").map(1).text(hide_keys).boolean(true);
+    packer.raw(transit.body.subspan(begin + data.size()));
+    return replace_body(transit, body);
 }
 
 }  // namespace
@@ -120,7 +144,7 @@ std::optional<AddressCheck::Wrong> AddressCheck::check_destination(Connection& f
 // A service may ask another router for a change only if it may change this router. The other router
 // can't check who asked.
 std::optional<AddressCheck::Wrong> AddressCheck::check_request(const Connection& from,
-                                                               const Transit& transit) {
+                                                               Transit& transit) {
     const std::string_view machine = envelope::split_address(transit.view.destination).machine;
     if (machine == options_.machine) {
         return std::nullopt;
@@ -132,6 +156,13 @@ std::optional<AddressCheck::Wrong> AddressCheck::check_request(const Connection&
     const RequestTraits asked = traits_of_(transit.view.data);
     if (!asked.why_too_long.empty()) {
         return because(Refusal::too_large, asked.why_too_long);
+    }
+    if (const std::optional<std::string>& name = asked.topic_name) {
+        if (!may_see_keys(options_, from.rules, *name)) {
+            return ask_to_hide_keys(transit, with_hidden_keys_);
+        }
+        transit.is_protected |=
+            !name->empty() && !machine.ends_with('*') && options_.access.protects(*name);
     }
     if (!asked.changes_router) {
         return std::nullopt;

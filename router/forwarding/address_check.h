@@ -24,6 +24,7 @@ struct RequestTraits {
     std::string why_too_long{};
     bool changes_router = true;
     bool is_open_to_all = false;  // every terminal may ask this of its own router
+    std::optional<std::string> topic_name{};  // only for `topics`; empty for all names
 };
 
 class AddressCheck {
@@ -52,7 +53,7 @@ public:
     // For the envelope of a service whose terminal has rules.
     std::optional<Wrong> check_destination(Connection& from, const Transit& transit);
     // For the envelope of a service to a router.
-    std::optional<Wrong> check_request(const Connection& from, const Transit& transit);
+    std::optional<Wrong> check_request(const Connection& from, Transit& transit);
     // For an envelope that must come from the router at the other end of its connection.
     std::optional<Wrong> check_ends(const Connection& from, const Transit& transit) const;
     // For any envelope, because its first router may be an older version, or lie.
@@ -73,6 +74,7 @@ private:
         return RequestTraits{};
     };
     base::Bytes with_source_;  // the envelope that check_source() has added a source to
+    base::Bytes with_hidden_keys_;  // the request that check_request() has added `hideKeys` to
     base::Bytes with_id_;      // the envelope that the others have added an id to
     std::string why_;
 };

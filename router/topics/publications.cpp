@@ -183,6 +183,7 @@ base::Result<void> Publications::add(Name& name, const Publisher& publisher, std
     if (!is_restored) {
         name.store->log.add({message, 0, context_.now}, options.terminal.queue);
         ++context_.counters.published;
+        context_.counters.published_bytes += data.size();
         ++name.messages;
         name.bytes += data.size();
     }
@@ -299,6 +300,31 @@ void Publications::report(Report& to) const {
                  name.store->values.all().size(), name.messages, name.bytes, name.store->began_at});
         }
     }
+}
+
+KeyReport Publications::report_keys(std::string_view name, std::string_view part,
+                                    std::size_t count_max) const {
+    KeyReport report;
+    const auto found = names_.find(name);
+    if (found == names_.end()) {
+        return report;
+    }
+    const auto& values = found->second.store->values.all();
+    for (const Values::Value& value : values) {
+        const Message& message = *value.message;
+        if (message.topic().find(part) == std::string_view::npos) {
+            continue;
+        }
+        if (report.keys.size() < count_max) {
+            report.keys.push_back({message.topic(), message.data(), message.stamp.count});
+        } else if (part.empty()) {
+            report.omitted = values.size() - count_max;
+            break;
+        } else {
+            ++report.omitted;
+        }
+    }
+    return report;
 }
 
 }  // namespace jetway::router::topics

@@ -23,6 +23,8 @@ public:
     void review();
     void remove_evicted();
     void report(Report& to) const;
+    KeyReport report_keys(std::string_view name, std::string_view part,
+                          std::size_t count_max) const;
     bool empty() const { return names_.empty(); }
 
 private:

@@ -3,8 +3,10 @@
 
 #include <cstdint>
 #include <string>
+#include <string_view>
 #include <vector>
 
+#include "base/bytes.h"
 #include "base/time.h"
 
 namespace jetway::router::topics {
@@ -23,6 +25,7 @@ struct QueueCounts {
 // Since the start of the router.
 struct Counters {
     std::uint64_t published = 0;
+    std::uint64_t published_bytes = 0;
     std::uint64_t received = 0;  // from feeds
     std::uint64_t refused = 0;   // messages, subscriptions, feeds and wants
     std::uint64_t evicted = 0;   // current values that didn't fit into limits.topics
@@ -52,6 +55,8 @@ struct Report {
         base::Duration oldest_wait{};
         base::Instant dropped_at = base::Instant::min();
         std::size_t unacknowledged = 0;  // bytes in a feed
+        std::string program{};           // of a client, if it has named one
+        std::int64_t pid = 0;            // of a client, if it is known
     };
     // What this router wants from another machine.
     struct Want {
@@ -69,6 +74,18 @@ struct Report {
     std::vector<Want> wants;
     Counters counters;
     std::size_t memory = 0;
+};
+
+// Some current values of a name at its source. The views are valid until the router's next event.
+struct KeyReport {
+    struct Key {
+        std::string_view topic;
+        base::ByteView data;
+        std::uint64_t messages = 0;
+    };
+
+    std::vector<Key> keys;
+    std::size_t omitted = 0;
 };
 
 }  // namespace jetway::router::topics

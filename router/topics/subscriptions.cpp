@@ -298,6 +298,8 @@ void Subscriptions::report(Report& to) const {
         Report::Receiver& row = to.receivers.emplace_back(one->queue.report());
         row.who = one->client().client;
         row.filter = one->filter();
+        row.program = one->client().program;
+        row.pid = one->client().arrival.user.value_or(SystemUser{}).pid;
     }
 }
 

@@ -155,6 +155,11 @@ topics::Report Topics::report() const {
     return all;
 }
 
+topics::KeyReport Topics::report_keys(std::string_view name, std::string_view part,
+                                      std::size_t count_max) const {
+    return parts_->publications.report_keys(name, part, count_max);
+}
+
 std::size_t Topics::memory() const {
     return parts_->context.memory.used();
 }

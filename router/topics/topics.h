@@ -24,6 +24,7 @@ namespace jetway::router {
 namespace topics {
 
 struct Report;
+struct KeyReport;
 
 // The other parts of the router. They must outlive Topics.
 struct Surroundings {
@@ -70,6 +71,9 @@ public:
 
     topics::Report report() const;  // see report.h
     std::size_t memory() const;     // after a turn, at most Options::topic_memory
+    // The first topics of this name that contain `part`. It may visit all values of the name.
+    topics::KeyReport report_keys(std::string_view name, std::string_view part,
+                                  std::size_t count_max) const;
 
 private:
     struct Parts;

@@ -1,10 +1,12 @@
 """The page at /ui, in Chromium: docs/web-page.md."""
 
 import json
+import re
 import signal
 import threading
 import time
 import unittest
+from unittest import mock
 
 from tests.fixtures.harness import free_addresses, run_jetway
 from tests.fixtures.meshes.joined_mesh import JoinedMesh
@@ -214,6 +216,34 @@ class WebPage(TestCase):
         self.shows('a[href="#/topics?at=d"]')
         self.go("topics?at=d&name=video")
         self.says("feed to c")
+
+    def test_a_name_shows_its_rate_its_programs_and_its_keys_as_text(self):
+        with mock.patch("sys.argv", ["viewer.py"]):
+            viewer, camera = (self.world.stack.enter_context(Client(str(self.routers[name].socket))) for name in "bd")
+            self.addCleanup(viewer.subscribe("video/*", latest=True).close)
+        for key in (HOSTILE, *(f"door{number}" for number in range(210))):
+            camera.publish(f"video/{key}", HOSTILE)
+
+        def has_traffic():
+            camera.publish("video/large", bytes(1_000_000))
+            return re.search(r"Traffic/s[\d.]+ MiB", self.browser.text(".tiles"))
+
+        until(has_traffic, 30, "topics in the total", every=0.1)
+        self.says("video/…", "#graph")
+        self.go("topics")
+        self.shows('[data-key=Names] a[href="#/topic/video"]')
+        self.go("topic/video")
+        self.shows("[data-key=Keys] tbody tr", 200)
+        until(has_traffic, 30, "the rate of the name", every=0.1)
+        self.says("12 more keys")
+        self.says(f"video/{HOSTILE}", "[data-key=Keys]")
+        self.says(HOSTILE, "[data-key=Keys] code")
+        self.says("viewer.py", "[data-key=Subscribers]")
+        self.assertEqual(self.browser.all("main :is(script, img)"), [])
+        self.assertEqual(self.browser.all(".machine.selected", "data-machine"), ["b", "d"])
+        self.says("dpublishes", "#graph")
+        self.browser.press("/", *"door209")
+        self.shows("[data-key=Keys] tbody tr", 1)
 
     def test_a_pool_without_a_worker_is_shown(self):
         self.routers["a"].ask("policy", service="idle", policy="pool wait=10m")

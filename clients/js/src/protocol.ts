@@ -53,6 +53,12 @@ function listIn(body: Uint8Array): unknown[] {
   return Array.isArray(value) ? value : [];
 }
 
+/** The name of the script, or the host of the web page. */
+function program(): string | undefined {
+  const { process, location } = globalThis as { process?: { argv?: string[] }; location?: { host?: string } };
+  return process?.argv?.[1]?.split(/[/\\]/).pop() ?? location?.host;
+}
+
 export class Protocol extends Connection {
   readonly topics = new Topics({
     report: (error) => this.host.refused(error),
@@ -204,7 +210,7 @@ export class Protocol extends Connection {
     const { token, session, backlog, topics } = this.settings;
     this.#reader = new FrameReader(LONGEST_HELLO);
     this.urgent.push(frame(HELLO, { protocol: [1], role: "service", services: [], token, calls: true, backlog: backlog && true, topics,
-      flows: backlog && session && true, session }));
+      flows: backlog && session && true, session, program: topics ? program() : undefined }));
     this.enter("greeting", now + TO_CONNECT);
   }
 

@@ -15,7 +15,9 @@ handle `core.events`. Times are seconds of any clock that never goes back.
 from __future__ import annotations
 
 import heapq
+import os
 import random
+import sys
 from typing import Any, Callable, Dict, List, Optional, Sequence
 
 from .batches import SendBatch
@@ -50,6 +52,14 @@ STILL_STOPPING = 30.0       # a shutdown logs so often what it waits for
 
 # The router is there, or soon will be: calls go on waiting. Any other GOODBYE in place of a HELLO is a refusal.
 PASSING = ("shutdown", "overloaded", "silent", "hello-timeout")
+
+
+def _program() -> str:
+    """The name of the script, or of the package that `python -m` runs."""
+    folder, name = os.path.split((getattr(sys, "argv", None) or [""])[0])
+    if name == "__main__.py":
+        name = os.path.basename(folder)
+    return "python" if name[:1] in ("", "-") else name.encode(errors="replace").decode()
 
 
 class Protocol(Connection):
@@ -285,6 +295,7 @@ class Protocol(Connection):
         if self.session.id:
             hello["session"] = self.session.id
             hello["backlog"] = hello["topics"] = hello["flows"] = True
+            hello["program"] = _program()
         self.control = [frame(HELLO, self.pack(hello))]
         self.at(now + GREETING, self._no_greeting, self._connection)
 

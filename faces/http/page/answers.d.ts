@@ -26,7 +26,17 @@ interface LinkReport {
 }
 
 interface Statistics {
-  topics?: TopicQueue & { published: number; received: number; subscriptions: number; evicted: number; memoryBytes: number };
+  topics?: TopicQueue & {
+    published: number;
+    received: number;
+    subscriptions: number;
+    evicted: number;
+    memoryBytes: number;
+    // Older routers don't have these.
+    publishedBytes?: number;
+    names?: { name: string; published: boolean; keys: number; messages: number; bytes: number; subscriptions: number }[];
+    omittedNames?: number;
+  };
   machineId: string;
   incarnation: number;
   version: string;
@@ -112,6 +122,16 @@ interface TopicQueue {
   oldestWaitingMs: number;
 }
 
+interface TopicSubscriber extends TopicQueue {
+  filter: string;
+  mode: string;
+  kind: string;
+  name: string;
+  hidden?: boolean;
+  program?: string;
+  pid?: number | null;
+}
+
 interface Finding {
   severity: string;
   machineId: string;
@@ -128,9 +148,12 @@ interface Answers {
   topics: {
     machineId: string;
     publishers: { name: string; machineId: string; clients?: number; keys?: number; messages?: number }[];
-    subscribers: (TopicQueue & { filter: string; mode: string; kind: string; name: string })[];
-    wants: { filter: string; mode: string; source: string; via: string; problem: string }[];
+    subscribers: TopicSubscriber[];
+    wants: { filter: string; mode: string; source: string; via: string; problem: string; hidden?: boolean }[];
     omitted: number;
+    hidden?: boolean;
+    keys?: { topic: string; bytes: number; messages: number; preview: string | null }[];
+    omittedKeys?: number;
   };
   explain: Explanation;
   services: { services: Instance[] };

@@ -15,7 +15,7 @@ import { Poller } from "./poller.js";
 import { Pools } from "./pools.js";
 import { pathView, routesView } from "./routing_views.js";
 import { servicesView, serviceView } from "./service_views.js";
-import { topicsView } from "./topic_views.js";
+import { topicsView, topicView } from "./topic_views.js";
 import { note, unknown } from "./widgets.js";
 
 const VIEWS = new Map([
@@ -25,6 +25,7 @@ const VIEWS = new Map([
   ["services", { show: servicesView, tab: "Services" }],
   ["service", { show: serviceView, tab: "Services" }],
   ["topics", { show: topicsView, tab: "Topics" }],
+  ["topic", { show: topicView, tab: "Topics" }],
   ["routes", { show: routesView, tab: "Routes" }],
   ["path", { show: pathView, tab: "Path" }],
   ["doctor", { show: doctorView, tab: "Doctor" }],

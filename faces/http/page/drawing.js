@@ -15,6 +15,7 @@ import { href } from "./place.js";
  * @property {string[]} [selected] machines
  * @property {string[]} [link] the two ends of a selected link
  * @property {string[]} [cutOff]
+ * @property {[string, string][]} [notes] machines, each with a line that its label has in place of its services
  * @property {string[][]} [legs] the machines on a request's path, and on its answer's
  * @typedef {{mesh: Mesh, links: Link[], marks: Marks, points: Map<string, Point>, width: number, height: number,
  *   focused: string}} Scene
@@ -181,10 +182,16 @@ export class Drawing {
   #machineLabel(machine, isNeeded) {
     const { mesh } = this.scene;
     const problem = this.room > 90 || mesh.problem === "" ? machineText(mesh, machine) : "";
-    const services = [...new Set(this.instances.get(machine.name)?.map((instance) => instance.name))];
+    const { notes = [] } = this.scene.marks;
+    const noted = [...new Set(notes.filter(([name]) => name === machine.name).map(([, line]) => line))];
+    const published = machine.statistics?.topics?.names?.filter((row) => row.published) ?? [];
+    const services = [
+      ...new Set(this.instances.get(machine.name)?.map((instance) => instance.name)),
+      ...published.map(({ name }) => `${name}/…`),
+    ];
     const fitting = this.room > 330 ? 4 : Number(this.room > 150);
-    const shown = services.slice(0, fitting).map(format.short);
-    if (fitting > 0 && services.length > fitting) shown[fitting - 1] += ` +${services.length - fitting}`;
+    const shown = noted.length > 0 ? noted : services.slice(0, fitting).map(format.short);
+    if (noted.length === 0 && fitting > 0 && services.length > fitting) shown[fitting - 1] += ` +${services.length - fitting}`;
     const lines = [format.short(machine.name), ...(problem === "" ? shown : [problem])];
     const point = this.#point(machine.name);
     const around = { ...point, distance: this.#radius(machine.name) + 4, angle: this.#freeAngle(point) };

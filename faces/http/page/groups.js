@@ -43,9 +43,15 @@ export function groupedLinks(grouped, links) {
 }
 
 /** @param {Mesh} mesh @param {Marks} marks @returns {Marks} */
-export function groupedMarks(mesh, { selected = [], link = [], cutOff = [], legs = [] }) {
+export function groupedMarks(mesh, { selected = [], link = [], cutOff = [], legs = [], notes = [] }) {
   const groups = (/** @type {string[]} */ names) => names.map((name) => groupOf(mesh, name));
-  return { selected: groups(selected), link: groups(link), cutOff: groups(cutOff), legs: legs.map(groups) };
+  return {
+    selected: groups(selected),
+    link: groups(link),
+    cutOff: groups(cutOff),
+    legs: legs.map(groups),
+    notes: notes.map(([name, line]) => [groupOf(mesh, name), line]),
+  };
 }
 
 /**

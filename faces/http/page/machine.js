@@ -46,6 +46,11 @@ export class Machine {
     return Math.max(0, (1000 * (counter(last) - counter(first))) / (last.uptimeMs - first.uptimeMs));
   }
 
+  /** The envelopes and the messages of topics that its router gets in a second. */
+  get messageRate() {
+    return this.rate(({ envelopes, topics }) => envelopes.received + (topics ? topics.published + topics.received : 0));
+  }
+
   get relays() {
     return this.statistics?.relays ?? true;
   }

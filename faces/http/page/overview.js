@@ -6,6 +6,7 @@ import * as format from "./format.js";
 import { groupedLinks } from "./groups.js";
 import { workSection } from "./pool_views.js";
 import { loadsOf, openBreakers } from "./service_load.js";
+import { topicTraffic } from "./topic_load.js";
 import { badge, form, linkLink, machineLink, note, section, serviceLink, table, textField, tiles } from "./widgets.js";
 
 /** @import { Machine } from "./machine.js" */
@@ -44,8 +45,7 @@ export function matching(machines, filter) {
 /** @param {import("./mesh.js").Mesh} mesh @param {Machine[]} machines @param {string} filter */
 export function machinesSection(mesh, machines, filter) {
   /** @param {Machine} machine @returns {number} */
-  const messages = (machine) =>
-    machine.rate(({ envelopes }) => envelopes.received) + machine.members.reduce((sum, one) => sum + messages(one), 0);
+  const messages = (machine) => machine.messageRate + machine.members.reduce((sum, one) => sum + messages(one), 0);
   const ends = mesh.links().flatMap(({ a, b, state }) => (state === "down" ? [] : [a, b]));
   const rolesOf = (/** @type {Machine} */ { roles }) =>
     roles.length > 0 && h("div", { class: "reason" }, roles.map((role) => `role:${role}`).join(", "));
@@ -97,7 +97,7 @@ export function overview(context) {
         ),
         ["Calls/s", format.count(sum("calls"))],
         ["Errors/s", format.count(sum("errors")), sum("errors") > 0],
-        ["Traffic/s", format.bytes(sum("bytes"))],
+        ["Traffic/s", format.bytes(sum("bytes") + topicTraffic(mesh))],
       ]),
       section(
         "Needs attention",

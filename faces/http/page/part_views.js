@@ -99,7 +99,7 @@ export function machineView(context) {
         { class: state !== "up" && "stale" },
         statistics &&
           ui.tiles([
-            ["Messages/s", format.count(machine.rate(({ envelopes }) => envelopes.received))],
+            ["Messages/s", format.count(machine.messageRate)],
             ["Router CPU", format.percent(machine.rate(({ process }) => process.cpuMicroseconds) / 1e6)],
             ["Memory", format.bytes(statistics.process.residentBytes)],
           ]),

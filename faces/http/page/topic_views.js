@@ -1,17 +1,54 @@
-// The view of topics: each router's totals, and the publishers, subscribers and wants of one router.
+// The views of all topics, and of one name with its publishers, subscribers and keys.
 
 import { ask } from "./api.js";
 import { h } from "./dom.js";
 import * as format from "./format.js";
 import { href } from "./place.js";
+import { TopicLoad, topicLoadsOf } from "./topic_load.js";
 import * as ui from "./widgets.js";
 
 /** @import { Context, View } from "./widgets.js" */
+
+const ASKED_MAX = 12; // routers, for one name
 
 /** @param {number} count */
 const lost = (count) => h("span", { class: count > 0 && "bad" }, format.count(count));
 /** @param {TopicQueue} queue */
 const waitingCells = ({ waiting, oldestWaitingMs }) => [format.count(waiting), waiting > 0 ? format.age(oldestWaitingMs) : "–"];
+
+/** @param {string} name */
+const topicLink = (name) => h("a", { href: href(["topic", name]), title: name }, format.short(name));
+/** @param {{filter: string, hidden?: boolean, kind?: string}} row */
+const filterCell = ({ filter, hidden, kind }) =>
+  h("div", { class: "prose" }, filter, hidden && kind !== "feed" && h("small", {}, " (hidden)"));
+
+/** @param {TopicSubscriber} row */
+function subscriberCell({ kind, name, program, pid }) {
+  if (kind === "feed") return ["feed to ", ui.machineLink(name)];
+  return [h("div", { class: "prose", title: name }, program || name), pid ? h("small", {}, `pid ${pid}`) : ""];
+}
+
+/** @param {Context["mesh"]} mesh @param {string} filter */
+function namesTable(mesh, filter) {
+  const rows = [...topicLoadsOf(mesh)].filter(([name]) => name.includes(filter)).sort(([a], [b]) => format.byName(a, b));
+  const partial = mesh.answering.filter(({ statistics }) => (statistics?.topics?.omittedNames ?? 0) > 0);
+  return [
+    ui.table(
+      ["Name", "Published at", "#Keys", "#Subscribers", "#Messages/s", "#Traffic/s"],
+      rows,
+      ([name, load]) => [
+        topicLink(name),
+        load.publishing.length > 0 ? ui.list(load.publishing, ui.machineLink) : "–",
+        format.count(load.keys),
+        format.count(load.subscriptions),
+        format.count(load.messages),
+        format.bytes(load.bytes),
+      ],
+      "No names are in use.",
+    ),
+    partial.length > 0 && ui.note(`Not all names of ${format.plural(partial.length, "router")} are listed here.`),
+  ];
+}
 
 /** @param {Context["mesh"]} mesh */
 function routersTable(mesh) {
@@ -42,7 +79,7 @@ function details({ machineId, publishers, subscribers, wants, omitted }) {
     ui.section(
       "Publishers",
       ui.table(["Name", "Machine", "#Clients", "#Keys", "#Messages"], publishers, (row) => [
-        row.name,
+        topicLink(row.name),
         ui.machineLink(row.machineId),
         ...[row.clients, row.keys, row.messages].map((count) => (count === undefined ? "–" : format.count(count))),
       ]),
@@ -50,9 +87,9 @@ function details({ machineId, publishers, subscribers, wants, omitted }) {
     ui.section(
       `Subscribers at ${machineId}`,
       ui.table(["Filter", "Mode", "By", "#Sent", "#Replaced", "#Dropped", "#Waiting", "#Oldest"], subscribers, (row) => [
-        h("div", { class: "prose" }, row.filter),
+        filterCell(row),
         row.mode,
-        row.kind === "feed" ? ["feed to ", ui.machineLink(row.name)] : row.name,
+        subscriberCell(row),
         format.count(row.sent),
         format.count(row.replaced),
         lost(row.dropped),
@@ -62,7 +99,7 @@ function details({ machineId, publishers, subscribers, wants, omitted }) {
     ui.section(
       "Wanted from other machines",
       ui.table(["Filter", "Mode", "Source", "Via", "Problem"], wants, (row) => [
-        h("div", { class: "prose" }, row.filter),
+        filterCell(row),
         row.mode,
         ui.machineLink(row.source),
         row.via === "" ? "–" : ui.machineLink(row.via),
@@ -86,11 +123,132 @@ export function topicsView({ mesh, place, live }) {
     marks: { selected: [at] },
     content: [
       h("h1", {}, "Topics"),
-      h("div", {}, routersTable(mesh)),
+      h("div", { "data-key": "Names" }, namesTable(mesh, name)),
+      ui.section("Routers", routersTable(mesh)),
       ui.section("One router", ui.form([ui.choiceField("Machine", "at", at, machines), ui.textField("Name", "name", name)])),
       statistics !== undefined && statistics.topics === undefined
         ? ui.note(`The router of ${at} is too old for topics.`)
         : ui.loaded(live.get(`topics ${at} ${name}`, 1000, load), details),
+    ],
+  };
+}
+
+/** @param {Answers["topics"][]} answers of the publishing machines @param {string} filter */
+function keysTable(answers, filter) {
+  const rows = answers
+    .flatMap(({ machineId, keys = [] }) => keys.map((key) => ({ ...key, machineId })))
+    .sort((a, b) => format.byName(a.topic, b.topic));
+  const shown = rows.slice(0, ui.ROWS_MAX);
+  const omitted = answers.reduce((sum, { omittedKeys = 0 }) => sum + omittedKeys, rows.length - shown.length);
+  const without = answers.filter(({ keys }) => keys === undefined);
+  const hasSources = answers.length > 1;
+  return [
+    without.map(({ machineId, hidden }) =>
+      ui.note(
+        hidden
+          ? `The keys at ${machineId} are hidden: only those who may subscribe to this name can see them.`
+          : `The router of ${machineId} is too old to show its keys.`,
+      ),
+    ),
+    omitted > 0 && ui.note(`Left out: ${format.plural(omitted, "more key")}. Use the filter to find a key.`),
+    (without.length === 0 || rows.length > 0) &&
+      ui.table(
+        ["Topic", ...(hasSources ? ["Source"] : []), "#Size", "#Messages", "Value"],
+        shown,
+        (row) => [
+          h("div", { class: "prose" }, row.topic),
+          ...(hasSources ? [ui.machineLink(row.machineId)] : []),
+          format.bytes(row.bytes),
+          format.count(row.messages),
+          row.preview === null ? h("small", {}, "no preview") : h("code", { class: "prose" }, row.preview),
+        ],
+        filter === "" ? "None." : "No key matches.",
+      ),
+  ];
+}
+
+/** @param {Context} context @returns {View} */
+export function topicView({ mesh, place, live }) {
+  const [name = ""] = place.names;
+  const filter = place.query.get("q") ?? "";
+  const load = mesh.answering.reduce((sum, machine) => sum.add(machine, name), new TopicLoad());
+  const listed = live.get(`topic ${name}`, 2000, () => ask("topics", { name })).value?.publishers ?? [];
+  const publishing = [...new Set([...load.publishing, ...listed.map(({ machineId }) => machineId)])].sort(format.byName);
+  // The statistics of these routers don't say whether they have subscribers of this name.
+  const unsure = mesh.answering.filter(
+    ({ statistics }) => (statistics?.topics?.subscriptions ?? 0) > 0 && statistics?.topics?.omittedNames !== 0,
+  );
+  const others = [...load.subscribing, ...unsure.map((machine) => machine.name)];
+  const all = [...new Set([...publishing, ...others])];
+  const asked = [...new Set([...publishing.slice(0, ASKED_MAX / 2), ...others, ...publishing])].slice(0, ASKED_MAX);
+  const lives = asked.map((at) => ({ ...live.get(`topic ${name} ${at}`, 1000, () => ask("topics", { at, name })), at }));
+  const keyLives = asked
+    .filter((at) => publishing.includes(at))
+    .map((at) =>
+      live.get(`keys ${name} ${at} ${filter}`, 1000, () => ask("topics", { at, name, keys: "true", match: filter })),
+    );
+  const subscribers = lives.flatMap(({ at, value }) =>
+    (value?.subscribers ?? []).filter(({ kind }) => kind === "client").map((row) => ({ ...row, at })),
+  );
+  const subscribing = [...new Set([...load.subscribing, ...subscribers.map(({ at }) => at)])];
+  const keyAnswers = keyLives.flatMap(({ value, error }) => (error === undefined ? (value ?? []) : []));
+  const noted = (/** @type {string[]} */ machines, /** @type {string} */ line) =>
+    machines.map((machine) => /** @type {[string, string]} */ ([machine, line]));
+  return {
+    title: name,
+    isWide: true,
+    marks: {
+      selected: [...publishing, ...subscribing],
+      notes: [...noted(publishing, "publishes"), ...noted(subscribing, "subscribes")],
+    },
+    content: [
+      h("h1", {}, name),
+      ui.tiles([
+        ["Messages/s", format.count(load.messages)],
+        ["Traffic/s", format.bytes(load.bytes)],
+        ["Keys", format.count(load.keys)],
+        ["Subscribers", format.count(Math.max(load.subscriptions, subscribers.length))],
+      ]),
+      h(
+        "div",
+        {},
+        publishing.length > load.publishing.length && ui.note("Not all of its routers report their load."),
+        all.length > asked.length && ui.note(`The subscribers and keys are those of ${asked.length} of ${all.length} machines.`),
+        lives.map(({ at, error }) => error !== undefined && h("p", { class: "problem" }, `No answer from ${at}: ${error}.`)),
+      ),
+      ui.section(
+        "Publishers",
+        ui.table(
+          ["Machine", "#Keys", "#Messages/s", "#Traffic/s"],
+          publishing,
+          (at) => {
+            const machine = mesh.machines.get(at);
+            const own = machine && load.publishing.includes(at) && new TopicLoad().add(machine, name);
+            const cells = own ? [format.count(own.keys), format.count(own.messages), format.bytes(own.bytes)] : ["–", "–", "–"];
+            return [ui.machineLink(at), ...cells];
+          },
+          "Nobody publishes this name.",
+        ),
+      ),
+      ui.section(
+        "Subscribers",
+        ui.table(["Program", "Machine", "Filter", "Mode", "#Sent", "#Dropped", "#Waiting", "#Oldest"], subscribers, (row) => [
+          subscriberCell(row),
+          ui.machineLink(row.at),
+          filterCell(row),
+          row.mode,
+          format.count(row.sent),
+          lost(row.dropped),
+          ...waitingCells(row),
+        ]),
+      ),
+      ui.section(
+        "Keys",
+        ui.form(ui.textField("Filter", "q", filter, { type: "search" })),
+        keyAnswers.length === 0 && keyLives.length > 0
+          ? ui.loaded(keyLives[0], () => "")
+          : h("div", { class: "keys" }, keysTable(keyAnswers, filter)),
+      ),
     ],
   };
 }

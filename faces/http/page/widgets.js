@@ -13,7 +13,7 @@ import { href } from "./place.js";
  * @typedef {{title: string, content: Content, marks?: import("./drawing.js").Marks, isWide?: boolean}} View
  */
 
-const ROWS_MAX = 200;
+export const ROWS_MAX = 200;
 const TONES = new Map([
   ...["up", "selected"].map((word) => /** @type {const} */ ([word, "good"])),
   ...["suspect", "draining", "finishing", "warning"].map((word) => /** @type {const} */ ([word, "warning"])),

@@ -4,7 +4,9 @@
 #include <nlohmann/json.hpp>
 
 #include "envelope/json.h"
+#include "faces/console/topic_views.h"
 #include "protocols/http/http.h"
+#include "router/connections/key_rights.h"
 #include "router/connections/permissions.h"
 #include "runtime/daemon/admin/http_connection.h"
 #include "runtime/daemon/admin/scrape.h"
@@ -161,7 +163,11 @@ void AdminServer::ask_doctor(Connection& client, const http::Question& question)
         [this](const base::Result<envelope::Json>& findings) {
             doctor_ = nullptr;
             for (const auto& [waiting, asked] : std::exchange(doctor_clients_, {})) {
-                waiting->answer(http::respond(asked, findings));
+                const bool shows_all =
+                    !findings || router::may_visitor_see_keys(carriers_.router().options(),
+                                                              waiting->arrival(), {});
+                waiting->answer(http::respond(
+                    asked, shows_all ? findings : console::without_filters(*findings)));
             }
         });
 }

@@ -4,6 +4,7 @@
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
 #include "faces/http/site.h"
+#include "router/connections/key_rights.h"
 
 namespace jetway::daemon {
 
@@ -32,7 +33,12 @@ void RouterRequests::ask(const void* owner, const router::ControlRequest& reques
     const base::Instant now = carriers_.loop().now();
     const std::uint64_t id = add({owner, std::move(on_answer)}, usual_timeout);
     if (machine != router.options().machine) {
-        transmit(id, envelope::make_address("router", machine), http::pack(request));
+        router::ControlRequest sent = request;
+        if (request.name == "topics" &&
+            !router::may_visitor_see_keys(router.options(), who, request.text("name"))) {
+            sent.flags[std::string(router::hide_keys)] = true;
+        }
+        transmit(id, envelope::make_address("router", machine), http::pack(sent));
     } else if (request.changes_router()) {
         router.requests().commit(request, router.ask(request, who, now),
                                  [this, id](const auto& answer) {

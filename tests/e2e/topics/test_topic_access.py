@@ -28,6 +28,25 @@ class Rules(TopicMesh):
         self.assert_delivers(self.camera, allowed, "real")
         self.assert_delivers(self.camera, self.subscribe_in_both_modes("hub", "news"), "public", "news")
 
+    def answer(self, machine, **args):
+        """The camera's answer to `topics`, as text."""
+        return str(self.client(machine).request("router@camera", {"request": "topics", "args": args}).data)
+
+    def test_only_a_machine_that_may_subscribe_sees_keys_and_only_through_a_tunnel(self):
+        self.share("access: {video: {call: [viewer, camera]}}")
+        self.assert_delivers(self.camera, [self.camera.subscribe("video/secret")], "secret value", "video/secret")
+        for machine in "viewer", "camera":
+            self.assertIn("secret value", self.answer(machine, name="video", keys=True))
+        self.assertNotIn("secret", self.answer("hub", name="video", keys=True))
+        self.assertNotIn("secret", self.answer("viewer"))  # without a name, it takes no tunnel
+
+    def test_a_rule_that_only_the_source_has_hides_keys(self):
+        self.assert_delivers(self.camera, self.subscribe_in_both_modes("viewer"), "secret")
+        self.assertIn("secret", self.answer("hub", name="video", keys=True))
+        self.set_own("camera", RULE)
+        for machine in "hub", "camera":
+            self.assertNotIn("secret", self.answer(machine, name="video", keys=True))
+
     def test_a_rule_for_a_topic_is_not_called_idle(self):
         self.assert_delivers(self.camera, self.subscribe_in_both_modes("hub"), "frame")
         self.assertIn("did you mean `video`?", self.apply("access: {vidoe: {}}", "--dry-run").stderr)
@@ -100,6 +119,13 @@ class ConfinedAgent(TopicMesh):
         self.assert_fails("forbidden", self.agent.publish, "orders", "fake")
         self.assert_fails("forbidden", self.agent.subscribe, "video/*")
         self.assertEqual(self.errors, [])
+
+    def test_it_sees_no_keys_beyond_its_token(self):
+        self.assert_delivers(self.agent, self.subscribe_in_both_modes("viewer"), "secret")
+        request = {"request": "topics", "args": {"name": "video", "keys": True}}
+        self.assertIn("secret", str(self.client("viewer").request(f"router@{self.name}", request).data))
+        self.assertNotIn("secret", str(self.agent.request("router", request).data))
+        self.assert_fails("forbidden", self.agent.request, "router@viewer", request)
 
     def test_access_rules_apply_on_top(self):
         orders, boss = self.client("agent").subscribe("orders"), self.client("viewer")

@@ -93,6 +93,19 @@ TEST_SUITE("console.top") {
         CHECK(top_text({rates({}, Json::object())}, false).find("LINK TO") == std::string::npos);
     }
 
+    TEST_CASE("topics have a table of 80 columns, once a router has carried one") {
+        Json after = answer(2'000, 1);
+        CHECK(top_text({rates({}, after)}, false).find("PUBLISHED/s") == std::string::npos);
+        after["machineId"] = "camera-at-the-door";
+        after["topics"] = {{"published", 2'000'000U}, {"publishedBytes", 4'096U}};
+        const Json router = rates({}, after);
+        CHECK(router["topics"]["publishedBytesPerSecond"] == 2'048);
+        const std::string text = top_text({router}, false);
+        const std::size_t heading = text.find("PUBLISHED/s");
+        REQUIRE(heading != std::string::npos);
+        CHECK(text.find('\n', heading) - text.rfind('\n', heading) <= 81);
+    }
+
     TEST_CASE("any answer gives tables") {
         for (const char* wrong : {"null", "[]", "{\"terminals\": 3, \"links\": [null, 1]}",
                                   "{\"envelopes\": [], \"forwarding\": {\"counts\": [\"x\"]}}"}) {

@@ -23,6 +23,22 @@ TEST_SUITE("console.topic_views") {
         CHECK(desk.type("topics\n").find("too old for topics") != std::string::npos);
     }
 
+    TEST_CASE("a name without a publisher is called so") {
+        CHECK(topics_text(envelope::Json::object(), "tmep", false)
+                  .starts_with("nobody publishes `tmep`, and it has no subscribers"));
+    }
+
+    TEST_CASE("a client is named once by its program, and escapes stay text") {
+        const std::string text = topics_text(envelope::Json::parse(R"({"subscribers": [
+            {"name": "client-1", "filter": "a/\u009b2J", "program": "x\u001b[2J", "pid": 77},
+            {"name": "client-1", "filter": "b", "hidden": true, "program": "again"}]})"),
+                                             "", false);
+        CHECK(text.find("x\uFFFD[2J") != std::string::npos);
+        CHECK(text.find("a/\uFFFD2J") != std::string::npos);
+        CHECK(text.find("b (hidden)") != std::string::npos);
+        CHECK(text.find("again") == std::string::npos);
+    }
+
     TEST_CASE("replaced values, old losses and a short problem are no findings") {
         CHECK(findings_in(R"({"totals": {"evicted": 3, "lastEvictionMs": 300001},
             "subscribers": [{"replaced": 900, "lastDropMs": null},

@@ -1,6 +1,7 @@
 // The client's side of the protocol, without any input or output.
 #pragma once
 
+#include <cerrno>
 #include <string>
 #include <vector>
 
@@ -214,6 +215,9 @@ public:
         if (!options_.token.empty()) {
             hello.emplace_back("token", options_.token);
         }
+#if defined(__linux__) && defined(_GNU_SOURCE) && !defined(__ANDROID__)
+        hello.emplace_back("program", std::string(program_invocation_short_name));
+#endif
         write(FrameKind::hello, std::move(hello));
     }
 
