@@ -29,6 +29,8 @@ public:
     Handover hand_over() const;
     void take_over(Handover handover, std::uint64_t predecessor);
     void report(Report& to) const;
+    KeyReport report_keys(std::string_view name, std::string_view part,
+                          std::size_t count_max) const;
     bool empty() const { return names_.empty(); }
 
 private:
