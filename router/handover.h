@@ -13,7 +13,7 @@
 #include "router/forwarding/transit.h"
 #include "router/jobs/job_keeper.h"
 #include "router/jobs/pool_jobs.h"
-#include "router/topics/handover.h"
+#include "router/topics/kept_counts.h"
 
 namespace jetway::router {
 

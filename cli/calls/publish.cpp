@@ -127,7 +127,10 @@ private:
     }
 
     void publish(const base::Bytes& data) {
-        if (const base::Result<void> taken = client_.publish(options_.topic, options_.ends_value ? std::nullopt : std::optional<base::ByteView>(data)); !taken) {
+        if (const base::Result<void> taken = client_.publish(
+                options_.topic,
+                options_.ends_value ? std::nullopt : std::optional<base::ByteView>(data));
+            !taken) {
             return on_failure(taken.error());
         }
         has_batch_ = true;
@@ -227,8 +230,9 @@ int run_publish(const PublishOptions& options) {
     if (!options.from.empty()) {
         return publish_from_service(options);
     }
-    const base::Result<base::Bytes> data =
-        options.has_lines || options.ends_value ? base::Result(base::Bytes()) : read_payload(options.payload);
+    const base::Result<base::Bytes> data = options.has_lines || options.ends_value
+                                               ? base::Result(base::Bytes())
+                                               : read_payload(options.payload);
     if (!data) {
         return fail("nothing published", data.error());
     }

@@ -46,7 +46,7 @@ std::string progress_text(const Json& answer, bool has_ages) {
             text += (text.empty() ? "" : ", ") + text_at(service, "name") + " (" + details + ")";
         }
     }
-    return !text.empty() ? text
+    return !text.empty()             ? text
            : flag_at(answer, "done") ? "(waiting for subscribers to get published messages)"
                                      : "(waiting for envelopes that may still arrive)";
 }

@@ -275,7 +275,8 @@ Json drain_state(const ServicesNow& here) {
             {"outgoingStreams", here.outgoing_streams()},
             {"waitingJobs", here.waiting_jobs},
             {"unsentTopicMessages", unsent.in_feeds},
-            {"oldestTopicMessageMs", base::to_microseconds(here.now - std::min(here.now, unsent.since)) / 1'000},
+            {"oldestTopicMessageMs",
+             base::to_microseconds(here.now - std::min(here.now, unsent.since)) / 1'000},
             {"keepsRelaying", drains.keeps_relaying()},
             {"separated", groups.size() > 1 ? Json(groups) : Json::array()}};
 }

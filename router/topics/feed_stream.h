@@ -49,7 +49,9 @@ public:
     streams::Streams::Progress progress() const { return streams_.progress(stream_); }
     // Positions in the stream. `written` includes the bytes that wait for flush().
     std::uint64_t written() const { return sent_ + large_rest_.size() + buffer_.size(); }
-    std::uint64_t acknowledged() const { return sent_ - std::min<std::uint64_t>(sent_, progress().unacknowledged); }
+    std::uint64_t acknowledged() const {
+        return sent_ - std::min<std::uint64_t>(sent_, progress().unacknowledged);
+    }
     // How many bytes flush() would pass on now.
     std::size_t room() const;
 

@@ -87,10 +87,10 @@ Missed Reader::missed_before(const Stamp& stamp, Missed carried) {
     if (stamp.previous <= start_.after) {
         return 0;
     }
-    const bool is_owed_all = start_.after != 0
-                                 ? stamp.first > start_.after
-                                 : (start_.at <= flow->store->began_at && stamp.first > flow->store->inherited_serial) ||
-                                       carried == stamp.count - 1;
+    const bool is_owed_all = start_.after != 0 ? stamp.first > start_.after
+                                               : (start_.at <= flow->store->began_at &&
+                                                  stamp.first > flow->store->inherited_serial) ||
+                                                     carried == stamp.count - 1;
     return is_owed_all && stamp.previous < first_serial_ ? stamp.count - 1 : missed_unknown;
 }
 

@@ -114,7 +114,8 @@ private:
     bool is_resumed_;  // its client has had messages that this router doesn't know
 
     // Without `latest`.
-    bool may_know_lost_counts_;  // its client has had messages whose counts have ended with a router
+    bool
+        may_know_lost_counts_;  // its client has had messages whose counts have ended with a router
     std::uint64_t first_serial_ = 0;
     std::uint64_t lost_serial_ = 0;
     bool has_gap_ = false;

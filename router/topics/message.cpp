@@ -191,7 +191,9 @@ void Memory::evict(std::size_t limit) {
     for (const Message* one = oldest_; one != nullptr; one = one->newer_) {
         shares[one->use()].add(*one, one->weight_);
     }
-    const auto keep = [&](Use use, std::size_t bytes) { return limit_use(use, shares[use], bytes); };
+    const auto keep = [&](Use use, std::size_t bytes) {
+        return limit_use(use, shares[use], bytes);
+    };
     const std::size_t for_values = limit / 4 * 3;
     const std::size_t unwatched = keep(
         Use::current, for_values - std::min(shares[Use::watched].total(), for_values - limit / 8));

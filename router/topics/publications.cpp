@@ -131,9 +131,11 @@ Publications::Publisher& Publications::publisher_of(const Connection& client, bo
     const PublisherSessions::Key key{client.owner, client.session};
     publisher.is_known = sessions_.has(key);
     // The client has given its former connection up, which this router may not have noticed yet.
-    if (const auto former = publisher.is_known
-                                ? std::ranges::find_if(publishers_, [&](const auto& one) { return one.second.key == key; })
-                                : publishers_.end();
+    if (const auto former =
+            publisher.is_known
+                ? std::ranges::find_if(publishers_,
+                                       [&](const auto& one) { return one.second.key == key; })
+                : publishers_.end();
         former != publishers_.end()) {
         on_client_ended(former->first);
     }

@@ -8,7 +8,7 @@
 #include <string>
 
 #include "base/time.h"
-#include "router/topics/handover.h"
+#include "router/topics/kept_counts.h"
 
 namespace jetway::router::topics {
 
@@ -51,7 +51,8 @@ public:
 
     void save(Handover& to) const {
         for (const auto& [key, session] : all_) {
-            to.sessions.emplace_back(key.first, key.second, session->taken, session->doubted_serial);
+            to.sessions.emplace_back(key.first, key.second, session->taken,
+                                     session->doubted_serial);
         }
     }
     void restore(const Handover& from, base::Instant now) {

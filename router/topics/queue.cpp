@@ -114,8 +114,8 @@ Queue::Entry Queue::remove(Place place, Outcome outcome) {
     if (entries_.size() > cached_entries_max) {
         prefetch_after(place, entries_.end());
     }
-    if (turns_ && (outcome != &QueueCounts::sent || entries_.size() == 1 ||
-                   !turns_->on_removed(place))) {
+    if (turns_ &&
+        (outcome != &QueueCounts::sent || entries_.size() == 1 || !turns_->on_removed(place))) {
         turns_.reset();
     }
     Entry entry = std::move(*place);

@@ -99,7 +99,8 @@ bool RemoteFlow::awaits_backlog(const envelope::Catalog& catalog) {
     const bool awaits = !interest.is_latest && incarnation_of(catalog) != incarnation &&
                         inlet_ != nullptr && inlet_->is_open() &&
                         inlet_->key().peer != interest.source;
-    backlog_due_ = awaits ? std::min(backlog_due_, context_.now + relay_backlog_timeout) : base::never;
+    backlog_due_ =
+        awaits ? std::min(backlog_due_, context_.now + relay_backlog_timeout) : base::never;
     return awaits && context_.now < backlog_due_;
 }
 

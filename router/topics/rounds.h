@@ -18,7 +18,9 @@ public:
     void begin(base::Duration round_trip, base::Instant now) {
         const base::Duration work = std::max(now - began_at_ - round_trip, work_min);
         const base::Duration allowed = std::min(round_trips * round_trip, duration_max);
-        size_ = sent_ == 0 ? size_ : sent_ * static_cast<std::size_t>(allowed.count()) / static_cast<std::size_t>(work.count());
+        size_ = sent_ == 0 ? size_
+                           : sent_ * static_cast<std::size_t>(allowed.count()) /
+                                 static_cast<std::size_t>(work.count());
         sent_ = bytes_ = 0;
     }
     void on_sent(std::size_t bytes, base::Instant now) {

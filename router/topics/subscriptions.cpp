@@ -62,7 +62,8 @@ public:
                                                      std::min<std::uint64_t>(amount, credit_max)));
         if (takes_rounds() && !had_credit && credit_ > 0) {
             const base::Duration round_trip = client().terminal.round_trip().least();
-            rounds_.begin(round_trip >= distant_round_trip ? round_trip : base::Duration{}, context_.now);
+            rounds_.begin(round_trip >= distant_round_trip ? round_trip : base::Duration{},
+                          context_.now);
         }
         wake();
     }
@@ -148,7 +149,8 @@ private:
             if (const auto shown = request_.shown.find(message.origin->machine);
                 shown != request_.shown.end() &&
                 shown->second.erase(std::string(message.topic())) > 0 && !message.is_gone()) {
-                last.missed = missed_unknown;  // this router doesn't know which value the client has
+                last.missed =
+                    missed_unknown;  // this router doesn't know which value the client has
             }
             rounds_.on_sent(message.size(), context_.now);
             append_for_client(batch, message.topic(), last.missed,

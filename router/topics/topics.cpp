@@ -79,7 +79,8 @@ void Topics::on_frame(Connection& client, base::ByteView body) {
     verb = has_verb && from.read_unsigned(id) ? verb : std::string_view();
     if (verb == "credit" && from.read_unsigned(amount)) {
         parts_->subscriptions.add_credit(client.terminal.id(), id, amount);
-    } else if (bool is_repeated = false; verb == "from" && id > 0 && from.read_boolean(is_repeated)) {
+    } else if (bool is_repeated = false;
+               verb == "from" && id > 0 && from.read_boolean(is_repeated)) {
         parts_->publications.number_from(client, id, is_repeated);
     } else if (verb == "subscribe") {
         parts_->subscriptions.subscribe(client, id, from);

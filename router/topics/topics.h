@@ -18,7 +18,7 @@
 #include "envelope/stream_request.h"
 #include "router/forwarding/refusal_log.h"
 #include "router/stream_ends/stream_transport.h"
-#include "router/topics/handover.h"
+#include "router/topics/kept_counts.h"
 
 namespace jetway::router {
 

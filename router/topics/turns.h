@@ -35,7 +35,7 @@ private:
     std::list<QueueEntry>& entries_;
     std::map<ReaderId, Lane> lanes_;
     std::set<std::pair<std::uint64_t, ReaderId>> waiting_;  // by Lane::served
-    std::uint64_t served_now_ = 0;  // an idle reader saves up no turns
+    std::uint64_t served_now_ = 0;                          // an idle reader saves up no turns
 };
 
 }  // namespace jetway::router::topics

@@ -532,7 +532,9 @@ base::Result<void> check_topic(std::string_view text, bool is_filter) {
 base::Result<void> Client::publish(std::string_view topic, std::optional<base::ByteView> data) {
     constexpr std::string_view nil = "\xc0";
     try {
-        core_->protocol.topics().publish(topic, !data ? "" : data->empty() ? nil : base::as_text(*data));
+        core_->protocol.topics().publish(topic, !data           ? ""
+                                                : data->empty() ? nil
+                                                                : base::as_text(*data));
     } catch (const JetwayError& error) {
         return error_from(error);
     }

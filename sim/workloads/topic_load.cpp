@@ -125,6 +125,9 @@ void TopicLoad::disturb(base::Instant until) {
         publish_burst(publisher);
         world_.story("the publisher of " + publisher.topics.front() + " at " +
                      stage_.name(publisher.client.host()) + " leaves");
+        for (const auto& [topic, value] : publisher.client.values()) {
+            publisher.left_after = std::max(publisher.left_after, value.sequence);
+        }
         publisher.client.leave();
     }
 }
@@ -194,7 +197,10 @@ std::string TopicLoad::wrong_with_order(Subscriber& subscriber, const Publisher&
     if (message.missed.value_or(gap) != gap) {
         return after;
     }
-    const bool is_undisturbed = is_same_epoch && !has_little_memory_ && client.dropped == 0 &&
+    // A broken connection of the publisher is no excuse.
+    const bool is_undisturbed = last.sequence > publisher.left_after &&
+                                publisher.client.errors.empty() && !has_little_memory_ &&
+                                client.dropped == 0 &&
                                 !stage_.timeline.is_starting(subscriber.since) &&
                                 stage_.timeline.during(subscriber.since, world_.now()).empty();
     return is_undisturbed && (!message.missed || (gap > 0 && !is_latest))

@@ -29,6 +29,7 @@ private:
 
         TopicClient client;
         std::string name;
+        std::uint64_t left_after = 0;     // the sequence of its last message before it left
         std::vector<std::string> topics;  // no other publisher of its machine has them
     };
     struct Subscriber {

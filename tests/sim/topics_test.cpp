@@ -176,6 +176,89 @@ TEST_SUITE("sim.topics") {
         CHECK(std::ranges::is_sorted(display.got, {}, &TopicClient::Message::number));
     }
 
+    TEST_CASE("received + missed = published, while connections break and routers stop") {
+        for (std::uint64_t seed = 1; seed <= 20; ++seed) {
+            CAPTURE(seed);
+            base::Random random(seed);
+            Topology topology = Scenario::linked(3, {{0, 1}, {2, 1}});
+            topology.links[random.below(2)].bandwidth = 200'000;
+            router::Options options;
+            const bool overflows = seed % 2 == 0;
+            options.terminal.queue = overflows ? 100'000 : options.terminal.queue;
+            Mesh mesh(topology, options);
+            TopicClient& sensor = mesh.publisher(0);
+            const Viewer& recorder = mesh.viewer(2, {"temp/*"});
+            mesh.film(sensor, "temp/a", 20);
+            for (std::uint64_t round = 1; round <= 6; ++round) {
+                for (std::uint64_t left = random.below(200); left > 0; --left) {
+                    sensor.publish("temp/a", 1'000);
+                }
+                if (random.below(2) == 0) {
+                    mesh.world.reset(sensor);
+                } else {
+                    // The subscriber's router has the counts, so it can restart only if no log overflows.
+                    const auto host = static_cast<HostId>(random.below(overflows ? 2 : 3));
+                    mesh.pass(milliseconds(random.below(20)));
+                    mesh.world.shut_down(host, seconds(10));
+                    while (mesh.world.runs(host)) {
+                        mesh.film(sensor, "temp/a", 1);
+                    }
+                    mesh.world.start(host, 2'000 * round);
+                }
+                mesh.film(sensor, "temp/a", 60);
+            }
+            mesh.pass(seconds(10));
+            std::uint64_t missed = 0;
+            for (const TopicClient::Message& one : recorder.got) {
+                CAPTURE(one.number);
+                REQUIRE(one.missed.has_value());
+                missed += *one.missed;
+            }
+            CHECK(recorder.got.size() + missed == sensor.values().at("temp/a").number);
+            CHECK((overflows || missed == 0));
+        }
+    }
+
+    TEST_CASE("an ended value is gone at once, also for a subscriber that comes later") {
+        Mesh mesh(star());
+        TopicClient& depot = mesh.publisher(0);
+        const Viewer& display = mesh.viewer(2, {"job/*", true});
+        const Viewer& recorder = mesh.viewer(2, {"job/*"});
+        mesh.film(depot, "job/1", 20);
+        mesh.film(depot, "job/2", 1);
+        depot.end_value("job/1");
+        depot.end_value("job/unknown");
+        mesh.pass(milliseconds(200));
+        CHECK(display.got.back().is_gone);
+        CHECK(display.shows("job/1") == 0);
+        CHECK(recorder.got.size() == 21);
+        mesh.world.reset(depot);  // its library must not restore the value
+        mesh.pass(seconds(3));
+        const Viewer& late = mesh.viewer(3, {"job/*", true});
+        REQUIRE(late.got.size() == 1);
+        CHECK(late.got[0].topic == "job/2");
+    }
+
+    TEST_CASE("a camera neither delays nor displaces a small topic of its name on a slow link") {
+        Topology topology = star();
+        topology.links[1].bandwidth = 250'000;
+        router::Options options;
+        options.terminal.queue = 1'000'000;
+        Mesh mesh(topology, options);
+        TopicClient& robot = mesh.publisher(0);
+        const Viewer& video = mesh.viewer(2, {"robot/camera"});
+        const Viewer& gauge = mesh.viewer(2, {"robot/battery"});
+        for (int i = 0; i < 200; ++i) {
+            robot.publish("robot/camera", 50'000);
+            mesh.film(robot, "robot/battery", 1);
+        }
+        CHECK(gauge.shows("robot/battery") > 180);
+        mesh.pass(seconds(20));
+        CHECK(gauge.has_all("robot/battery", 200));
+        CHECK(video.client.dropped > 0);
+        CHECK(video.shows("robot/camera") == 200);
+    }
+
     TEST_CASE("`missed` is unknown if an outage has swallowed all messages of a new topic") {
         for (const int outage : {40, 120}) {
             CAPTURE(outage);

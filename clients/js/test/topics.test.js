@@ -196,3 +196,14 @@ test("a wildcard of MQTT or NATS is a literal with one warning", async (test) =>
     assert.throws(() => client.subscribe(filter), { code: "bad-topic", message: /can't be a wildcard/ });
   }
 });
+
+test("an ended value is gone, and a later subscriber doesn't get it", async (test) => {
+  const client = (await Router.start(test)).client({ onError: assert.fail });
+  const display = await client.subscribe("job/*", { latest: true });
+  await client.publish("job/1", "runs");
+  assert.equal((await display.get()).data, "runs");
+  await client.endValue("job/1");
+  assert.equal((await display.get()).gone, true);
+  await client.publish("job/2", "runs");
+  assert.equal((await client.subscribe("job/*", { latest: true }).get()).topic, "job/2");
+});

@@ -87,8 +87,29 @@ class Restarts(Line):
     def test_a_crash_of_the_subscribers_router_loses_nothing(self):
         self.assertEqual(self.lost_in_restart(self.kill, "viewer"), [])
 
-    def test_a_restart_of_the_source_loses_only_what_its_router_had(self):
-        self.assert_one_gap_before_the_start(self.lost_in_restart(self.stop, "camera"))
+    def test_a_restart_of_the_source_loses_nothing(self):
+        self.assertEqual(self.lost_in_restart(self.stop, "camera"), [])
+
+    def test_a_stop_passes_flushed_messages_on_and_the_count_goes_on(self):
+        publish_all(self.camera, "video/door", [bytes(4000)] * 1000)
+        self.stop("camera")
+        self.start("camera")
+        self.camera.publish("video/door", "final")
+        self.assertEqual([message.missed for message in read_until(self.ordered, "final")], [0] * 1001)
+
+    def test_an_ended_value_is_not_restored(self):
+        display = self.client("viewer").subscribe("video/still", latest=True)
+        self.assertEqual(display.get(TIMEOUT).data, "published once")
+        self.camera.end_value("video/still")
+        self.assertTrue(display.get(TIMEOUT).gone)
+        self.succeeds(self.at("camera", "publish", "video/door", "--end"))
+        self.assertTrue(self.latest.get(TIMEOUT).gone)
+        self.kill("camera")
+        self.start("camera")
+        self.camera.publish("video/last", "final")
+        self.camera.flush()
+        values = read_until(self.client("camera").subscribe("video/*", latest=True), "final")
+        self.assertNotIn("video/still", [message.topic for message in values])
 
     def test_a_crash_of_the_source_loses_only_what_its_router_had(self):
         self.assert_one_gap_before_the_start(self.lost_in_restart(self.kill, "camera"))
@@ -146,7 +167,7 @@ class Drains(Line):
         self.routers["viewer"].signal(signal.SIGSTOP)
         try:
             publish_all(self.camera, "logs", ["last"])
-            done = self.at(*drain)
+            done = self.at(*drain, "--timeout", "1s")
         finally:
             self.routers["viewer"].signal(signal.SIGCONT)
         self.assertIn("which a stop would lose", done.stderr)

@@ -73,8 +73,8 @@ public:
         unconfirmed_.begin_connection(output, has_numbers, data_bytes_max_ + frame_reserve / 2);
         const std::deque<Batch> kept = std::exchange(batches_, {});
         for (const Last& last : values_) {
-            if ((kept.empty() || last.serial < kept.front().first_serial) &&
-                !last.data.empty() && fits(last.data)) {
+            if ((kept.empty() || last.serial < kept.front().first_serial) && !last.data.empty() &&
+                fits(last.data)) {
                 append(last.topic, last.data, last.serial);
             }
         }
@@ -120,7 +120,8 @@ private:
     }
     JetwayError refusal(std::string_view topic, std::string_view data) const {
         if (data.empty()) {
-            return not_run(JetwayError("unsupported", "this router can't end a value: upgrade it to 0.6.0 or newer"));
+            return not_run(JetwayError(
+                "unsupported", "this router can't end a value: upgrade it to 0.6.0 or newer"));
         }
         return not_run(JetwayError("too-large", "a message of `" + std::string(topic) + "` has " +
                                                     std::to_string(data.size()) +

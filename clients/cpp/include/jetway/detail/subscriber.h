@@ -33,7 +33,8 @@ public:
         if (error_ || std::exchange(is_open_, true)) {
             return;
         }
-        Value::Map options{{"latest", options_.latest}, {"direct", options_.direct}, {"rounds", true}};
+        Value::Map options{
+            {"latest", options_.latest}, {"direct", options_.direct}, {"rounds", true}};
         if (now > began_) {
             options.emplace_back("ageMs", std::chrono::ceil<Duration>(now - began_).count());
             options.emplace_back("after", positions_);

@@ -45,7 +45,8 @@ public:
         if (is_on_) {
             bytes_ += pairs.size() + frame_overhead;
             const bool is_full = pairs.size() >= pairs.capacity() / 2;
-            kept_.push_back({is_full ? std::exchange(pairs, std::move(spare_)) : pairs, next_, count});
+            kept_.push_back(
+                {is_full ? std::exchange(pairs, std::move(spare_)) : pairs, next_, count});
         }
         next_ += count;
         while (bytes_ > bytes_max && kept_.size() > 1) {
