@@ -194,6 +194,9 @@ base::Result<StoredMembers> members_of(const Json& state) {
             return base::Error{"damaged", "an address is malformed"};
         }
     }
+    for (const Json& seed : state.value("seeds", Json::array())) {
+        stored.seeds.push_back(number(seed));
+    }
     return stored;
 }
 
@@ -310,9 +313,13 @@ std::string members_text(const StoredMembers& stored) {
     for (const auto& [machine, address] : stored.addresses) {
         addresses.push_back({{"machine", machine}, {"address", address}});
     }
-    return state_text({{"format", state_format},
-                       {"members", std::move(members)},
-                       {"addresses", std::move(addresses)}});
+    Json state = {{"format", state_format},
+                  {"members", std::move(members)},
+                  {"addresses", std::move(addresses)}};
+    if (!stored.seeds.empty()) {
+        state["seeds"] = stored.seeds;
+    }
+    return state_text(state);
 }
 
 base::Result<StoredMembers> parse_members(std::string_view text) {

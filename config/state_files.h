@@ -34,6 +34,7 @@ base::Result<envelope::MeshDocument> parse_mesh_document(std::string_view text);
 struct StoredMembers {
     std::vector<envelope::MemberRecord> members;
     std::vector<std::pair<std::string, std::string>> addresses;  // machine and address
+    std::vector<std::uint64_t> seeds{};  // the hashes of those that led to the addresses
 
     friend bool operator==(const StoredMembers&, const StoredMembers&) = default;
 };

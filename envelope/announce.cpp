@@ -17,12 +17,9 @@ namespace {
 using base::Error;
 using base::Result;
 
-constexpr std::array<std::string_view, 5> health_names = {"up", "detached", "unhealthy", "draining",
-                                                          "standby"};
-
-constexpr std::array<std::string_view, 10> announce_keys = {
-    "machineId", "incarnation", "full",     "more",        "wantFull",
-    "digest",    "routes",      "catalogs", "catalogPart", "requests"};
+constexpr std::array<std::string_view, 12> announce_keys = {
+    "machineId", "incarnation", "full",        "more",     "wantFull", "digest",
+    "routes",    "catalogs",    "catalogPart", "requests", "updates",  "wants"};
 constexpr std::array<std::string_view, 14> catalog_keys = {
     "machineId", "incarnation", "revision", "addresses", "stopping", "services", "started",
     "uptimeMs",  "calls",       "jobs",     "continues", "direct",   "filters",  "ownsJobs"};
@@ -62,96 +59,11 @@ bool read_request(Cursor& cursor, SequenceRequest& request) {
            cursor.read_unsigned(request.sequence) && read_number(cursor, request.hops_left, 255);
 }
 
-bool read_health(Cursor& cursor, Health& health) {
-    std::string_view text;
-    if (!cursor.read_text(text)) {
-        return false;
-    }
-    for (std::size_t i = 0; i < health_names.size(); ++i) {
-        if (text == health_names[i]) {
-            health = static_cast<Health>(i);
-            return health != Health::standby;
-        }
-    }
-    return false;
-}
-
-// Reads printable ASCII that isn't empty. `blanks` allows single blanks between words.
-bool read_printable(Cursor& cursor, std::string& to, std::size_t most, bool blanks) {
-    std::string_view text;
-    if (!cursor.read_text(text) || text.empty() || text.size() > most) {
-        return false;
-    }
-    char before = ' ';
-    for (const char c : text) {
-        if (c < ' ' || c > '~' || (c == ' ' && (!blanks || before == ' '))) {
-            return false;
-        }
-        before = c;
-    }
-    to = text;
-    return before != ' ';
-}
-
-// Reads the value of a key that a service has only in catalogs. `known` is false for other keys.
-bool read_catalog_key(Cursor& cursor, std::string_view key, CatalogService& entry, bool& known) {
-    known = true;
-    if (key == "instance") {
-        return cursor.read_unsigned(entry.instance);
-    }
-    if (key == "health") {
-        return read_health(cursor, entry.health);
-    }
-    if (key == "address") {
-        return read_printable(cursor, entry.address, max_instance_address, false);
-    }
-    if (key == "ninep") {  // how older routers announce 9P servers: without 9p://
-        const bool read = read_printable(cursor, entry.address, max_instance_address, false);
-        entry.address.insert(0, entry.address.starts_with("unix:") ? "9p+" : "9p://");
-        return read;
-    }
-    if (key == "reason") {
-        return read_printable(cursor, entry.reason, max_reason, true);
-    }
-    if (key == "policy") {
-        return read_printable(cursor, entry.policy, max_policy, true);
-    }
-    if (key == "policyRevision") {
-        return read_number(cursor, entry.policy_revision, max_policy_revision);
-    }
-    known = false;
-    return true;
-}
-
-bool read_role_proof(Cursor& cursor, base::Bytes& proof) {
+bool read_bytes(Cursor& cursor, base::Bytes& to) {
     base::ByteView bytes;
     const bool is_whole = cursor.read_binary(bytes);
-    proof.assign(bytes.begin(), bytes.end());
+    to.assign(bytes.begin(), bytes.end());
     return is_whole;
-}
-
-bool read_catalog_service(Cursor& cursor, CatalogService& entry) {
-    std::uint32_t keys = 0;
-    if (!cursor.read_map(keys)) {
-        return false;
-    }
-    for (std::uint32_t i = 0; i < keys; ++i) {
-        std::string_view key;
-        if (!cursor.read_text(key)) {
-            return false;
-        }
-        bool known = false;
-        if (!read_catalog_key(cursor, key, entry, known) ||
-            (!known && !read_service_key(cursor, key, entry.service, known)) ||
-            (!known && !cursor.skip())) {
-            return false;
-        }
-    }
-    if (entry.health == Health::unhealthy && entry.reason == reason_standby) {
-        entry.health = Health::standby;
-        entry.reason.clear();
-    }
-    return valid_name(entry.service.name) && !reserved_name(entry.service.name);
 }
 
 // Reads an array. `read_element` reads each element.
@@ -173,6 +85,43 @@ bool read_list(Cursor& cursor, std::vector<Element>& to, Read read_element,
     return true;
 }
 
+base::Bytes array_header(std::size_t count) {
+    base::Bytes header;
+    Packer(header).array(count);
+    return header;
+}
+
+// Reads the array of services, and sets `head`. `whole` is the catalog's map.
+bool read_entries(Cursor& cursor, base::ByteView whole, Catalog& catalog) {
+    const std::size_t array_bytes = cursor.rest().size();
+    std::uint32_t count = 0;
+    if (!cursor.read_array(count)) {
+        return false;
+    }
+    bool is_regular = array_bytes - cursor.rest().size() == array_header(count).size();
+    CatalogEntries::Builder services;
+    CatalogEntries::Builder topics;
+    bool has_topics = false;
+    for (std::uint32_t i = 0; i < count; ++i) {
+        const base::ByteView rest = cursor.rest();
+        CatalogService entry;
+        if (!read_catalog_service(cursor, entry)) {
+            return false;
+        }
+        const bool is_topic = entry.address == topic_address;
+        is_regular = is_regular && (is_topic || !has_topics);
+        has_topics = has_topics || is_topic;
+        (is_topic ? topics : services)
+            .add(std::move(entry), rest.first(rest.size() - cursor.rest().size()));
+    }
+    catalog.services = services.finish();
+    catalog.topics = topics.finish();
+    if (is_regular && cursor.at_end()) {
+        catalog.head.assign(whole.begin(), whole.end() - static_cast<std::ptrdiff_t>(array_bytes));
+    }
+    return true;
+}
+
 bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
     base::ByteView raw;
     std::uint32_t keys = 0;
@@ -183,7 +132,6 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
     if (!cursor.read_map(keys)) {
         return false;
     }
-    catalog.raw.assign(raw.begin(), raw.end());
     KeysSeen seen(catalog_keys);
     for (std::uint32_t i = 0; i < keys; ++i) {
         std::string_view key;
@@ -212,11 +160,11 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
             : key == "filters"     ? cursor.read_boolean(catalog.filters)
             : key == "ephemeral"   ? cursor.read_boolean(catalog.ephemeral)
             : key == "farewell"    ? read_printable(cursor, catalog.farewell, max_farewell, true)
-            : key == "limitsProof" ? read_role_proof(cursor, catalog.role_proof) &&
-                                         !std::exchange(catalog.confined, true)
-            : key == "roleProof" ? read_role_proof(cursor, catalog.role_proof)
+            : key == "limitsProof"
+                ? read_bytes(cursor, catalog.role_proof) && !std::exchange(catalog.confined, true)
+            : key == "roleProof" ? read_bytes(cursor, catalog.role_proof)
             : key == "continues" ? cursor.read_unsigned(catalog.continues)
-            : key == "services"  ? read_list(cursor, catalog.services, read_catalog_service)
+            : key == "services"  ? read_entries(cursor, raw, catalog)
             : key == "addresses" ? read_list(
                                        cursor, catalog.addresses,
                                        [](Cursor& from, std::string& address) {
@@ -229,10 +177,30 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
             return false;
         }
     }
-    const auto is_topic = [](const CatalogService& one) { return one.address == topic_address; };
-    std::ranges::copy_if(catalog.services, std::back_inserter(catalog.topics), is_topic);
-    std::erase_if(catalog.services, is_topic);
+    catalog.is_irregular = catalog.head.empty();
+    if (catalog.is_irregular) {
+        catalog.head.assign(raw.begin(), raw.end());
+    }
+    catalog.hash();
     return !catalog.machine_id.empty();
+}
+
+bool read_update(Cursor& cursor, CatalogUpdate& update) {
+    std::uint32_t count = 0;
+    if (!cursor.read_array(count) || count < 4 || count % 2 != 0 || count > 4 + 2 * max_patches ||
+        !read_name(cursor, update.machine_id) || !cursor.read_unsigned(update.incarnation) ||
+        !cursor.read_unsigned(update.revision) || !cursor.read_unsigned(update.content)) {
+        return false;
+    }
+    update.patches.resize(count / 2 - 2);
+    return std::ranges::all_of(update.patches, [&cursor](CatalogPatch& patch) {
+        return cursor.read_unsigned(patch.base) && read_bytes(cursor, patch.edits);
+    });
+}
+
+bool read_want(Cursor& cursor, CatalogWant& want) {
+    return read_tuple(cursor, 2) && read_name(cursor, want.machine_id) &&
+           cursor.read_unsigned(want.content);
 }
 
 bool read_part(Cursor& cursor, CatalogPart& part) {
@@ -286,6 +254,12 @@ bool read_key(Cursor& cursor, std::string_view key, Announce& announce) {
     if (key == "requests") {
         return read_list(cursor, announce.requests, read_request);
     }
+    if (key == "updates") {
+        return read_list(cursor, announce.updates, read_update);
+    }
+    if (key == "wants") {
+        return read_list(cursor, announce.wants, read_want);
+    }
     return cursor.skip();
 }
 
@@ -298,10 +272,6 @@ void append_route(Packer& packer, const RouteEntry& route) {
 }
 
 }  // namespace
-
-std::string_view health_name(Health health) {
-    return health_names[static_cast<std::size_t>(health)];
-}
 
 Result<Announce> read_announce(base::ByteView body) {
     Announce announce;
@@ -347,7 +317,8 @@ void append_announce(base::Bytes& to, const Announce& announce) {
     packer.map(3U + (announce.full ? 1U : 0U) + (announce.more ? 1U : 0U) +
                (announce.want_full ? 1U : 0U) + (announce.routes.empty() ? 0U : 1U) +
                (announce.catalogs.empty() ? 0U : 1U) + (announce.part ? 1U : 0U) +
-               (announce.requests.empty() ? 0U : 1U));
+               (announce.requests.empty() ? 0U : 1U) + (announce.updates.empty() ? 0U : 1U) +
+               (announce.wants.empty() ? 0U : 1U));
     packer.text("machineId").text(announce.machine_id);
     packer.text("incarnation").number(announce.incarnation);
     if (announce.full) {
@@ -371,7 +342,7 @@ void append_announce(base::Bytes& to, const Announce& announce) {
     if (!announce.catalogs.empty()) {
         packer.text("catalogs").array(announce.catalogs.size());
         for (const Catalog& catalog : announce.catalogs) {
-            packer.raw(catalog.raw);
+            catalog.append_to(to);
         }
     }
     if (announce.part) {
@@ -386,6 +357,22 @@ void append_announce(base::Bytes& to, const Announce& announce) {
                 .text(request.machine_id)
                 .number(request.sequence)
                 .number(request.hops_left);
+        }
+    }
+    if (!announce.updates.empty()) {
+        packer.text("updates").array(announce.updates.size());
+        for (const CatalogUpdate& update : announce.updates) {
+            packer.array(4 + 2 * update.patches.size()).text(update.machine_id);
+            packer.number(update.incarnation).number(update.revision).number(update.content);
+            for (const CatalogPatch& patch : update.patches) {
+                packer.number(patch.base).binary(patch.edits);
+            }
+        }
+    }
+    if (!announce.wants.empty()) {
+        packer.text("wants").array(announce.wants.size());
+        for (const CatalogWant& want : announce.wants) {
+            packer.array(2).text(want.machine_id).number(want.content);
         }
     }
 }
@@ -405,7 +392,9 @@ std::string as_printable(std::string_view text, std::size_t most) {
     return printable;
 }
 
-base::Bytes make_catalog_raw(const Catalog& catalog) {
+namespace {
+
+base::Bytes head_of(const Catalog& catalog) {
     base::Bytes raw;
     Packer packer(raw);
     packer.map(4U + (catalog.addresses.empty() ? 0U : 1U) + (catalog.stopping ? 1U : 0U) +
@@ -476,30 +465,58 @@ base::Bytes make_catalog_raw(const Catalog& catalog) {
             packer.text(address);
         }
     }
-    packer.text("services").array(catalog.services.size() + catalog.topics.size());
-    for (const CatalogService& entry : catalog.services) {
-        const bool is_standby = entry.health == Health::standby;
-        const std::string_view reason = is_standby ? reason_standby : entry.reason;
-        packer.map(3 + optional_service_keys(entry.service) + (entry.address.empty() ? 0U : 1U) +
-                   (reason.empty() ? 0U : 1U) + (entry.policy.empty() ? 0U : 2U));
-        append_service_keys(packer, entry.service);
-        packer.text("instance").number(entry.instance);
-        packer.text("health").text(health_name(is_standby ? Health::unhealthy : entry.health));
-        if (!entry.address.empty()) {
-            packer.text("address").text(entry.address);
-        }
-        if (!reason.empty()) {
-            packer.text("reason").text(reason);
-        }
-        if (!entry.policy.empty()) {
-            packer.text("policy").text(entry.policy);
-            packer.text("policyRevision").number(entry.policy_revision);
-        }
-    }
-    for (const CatalogService& entry : catalog.topics) {
-        packer.map(2).text("name").text(entry.service.name).text("address").text(topic_address);
-    }
+    packer.text("services");
     return raw;
+}
+
+}  // namespace
+
+void Catalog::pack() {
+    head = head_of(*this);
+    is_irregular = false;
+    hash();
+}
+
+void Catalog::hash() {
+    base::Bytes hashed = head;
+    for (const CatalogEntries* list : {&services, &topics}) {
+        for (std::size_t i = 0; i < list->blocks().size() && !is_irregular; ++i) {
+            base::append(hashed, list->blocks()[i]->hash);
+        }
+    }
+    content = first_of_sha256(hashed);
+}
+
+std::size_t Catalog::size() const {
+    const std::size_t count = services.size() + topics.size();
+    const std::size_t header_bytes = count < 16 ? 1 : count < 65'536 ? 3 : 5;
+    return head.size() + (is_irregular ? 0 : header_bytes + services.bytes() + topics.bytes());
+}
+
+void Catalog::append_to(base::Bytes& to, std::size_t offset, std::size_t count) const {
+    const auto add = [&](base::ByteView piece) {
+        const std::size_t skipped = std::min(offset, piece.size());
+        const std::size_t taken = std::min(count, piece.size() - skipped);
+        base::append(to, piece.subspan(skipped, taken));
+        offset -= skipped;
+        count -= taken;
+    };
+    add(head);
+    if (is_irregular) {
+        return;
+    }
+    add(array_header(services.size() + topics.size()));
+    for (const CatalogEntries* list : {&services, &topics}) {
+        for (const auto& block : list->blocks()) {
+            add(block->raw);
+        }
+    }
+}
+
+base::Bytes Catalog::bytes() const {
+    base::Bytes all;
+    append_to(all);
+    return all;
 }
 
 std::size_t most_catalog_bytes(const ServiceEntry& service) {

@@ -8,7 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
-#include "envelope/hello.h"
+#include "envelope/catalog_entries.h"
 
 namespace jetway::envelope {
 
@@ -33,49 +33,16 @@ struct SequenceRequest {
     friend bool operator==(const SequenceRequest&, const SequenceRequest&) = default;
 };
 
-// Routers refuse a catalog with an unknown health, so `standby` travels as a reason of `unhealthy`.
-enum class Health : std::uint8_t { up, detached, unhealthy, draining, standby };
-
-std::string_view health_name(Health health);
-
 inline constexpr std::size_t max_farewell = 512;  // of printable ASCII
 
-// `address`, `reason` and `policy` of a service are printable ASCII. The last two may contain blanks:
-// single ones between words.
-inline constexpr std::size_t max_policy = 2'048;
-inline constexpr std::size_t max_reason = 128;
-inline constexpr std::uint64_t max_policy_revision = std::uint64_t{1} << 53U;
-
-// One instance of a service, as a catalog lists it.
-struct CatalogService {
-    ServiceEntry service;
-    std::uint64_t instance = 0;
-    Health health = Health::up;
-    std::string address{};  // of a server (instance_address.h); empty for a program that attached
-    std::string reason{};   // why it is unhealthy, if that is known
-    std::string policy{};   // the service's policy, if it was set at this machine
-    std::uint64_t policy_revision = 0;  // of `policy`, at most max_policy_revision
-
-    friend bool operator==(const CatalogService&, const CatalogService&) = default;
-};
-
 inline constexpr std::size_t max_addresses = 8;  // of a machine
-inline constexpr std::string_view topic_address = "topic://";
-
-// Routers act on these values of `reason` (docs/protocol.md, "ANNOUNCE").
-inline constexpr std::string_view reason_router_stops = "its router stops";
-inline constexpr std::string_view reason_worker_restarts = "jobs wait for its next worker";
-inline constexpr std::string_view reason_breaker_open = "its breaker is open";
-inline constexpr std::string_view reason_jobs_fail = "its last jobs have failed";
-inline constexpr std::string_view reason_standby = "it is a standby";
-
-// All services of one machine. `raw` is the map as it was received, with its unknown keys. Routers
-// pass `raw` on to their other neighbours.
+// All services of one machine. It keeps the bytes of its map as they were received, with their unknown
+// keys, and routers pass those on.
 struct Catalog {
     std::string machine_id;
     std::uint64_t incarnation = 0;
     std::uint64_t revision = 0;
-    std::vector<CatalogService> services;
+    CatalogEntries services;
     std::vector<std::string> addresses{};  // where other routers can dial this machine
     bool stopping = false;                 // its router stops, and may start again at once
     // Only after its router has raised `incarnation`: the one in its HELLO, and how long it has run.
@@ -87,7 +54,6 @@ struct Catalog {
     bool direct = false;          // its router makes direct links
     bool owns_jobs = false;       // its router knows job tickets and the notice `pool-jobs`
     bool filters = false;         // its router has `announce` rules
-    base::Bytes raw;
     bool ephemeral = false;    // its own word, so no permission may depend on it
     base::Bytes role_proof{};  // a signature with its certificate, if it has roles
     std::uint64_t wait_ms = 0;  // the issuer's `calls.wait`
@@ -97,15 +63,58 @@ struct Catalog {
     bool confined = false;     // its neighbours set this by its certificate
     bool takes_feeds = false;  // its router knows topics
     bool hides_keys = false;   // its router adds `hideKeys` to a request for `topics` if need be
-    // The names that it publishes. In `raw` they are services at topic_address, so that older routers
+    // The names that it publishes. In the map they are services at topic_address, so that older routers
     // filter them and pass them on.
-    std::vector<CatalogService> topics{};
+    CatalogEntries topics{};
+
+    // The bytes of the map before its array of services. If that array isn't laid out as pack() does
+    // it, `head` is the whole map, and the catalog has no patches.
+    base::Bytes head{};
+    bool is_irregular = false;
+    std::uint64_t content = 0;  // a hash of all its bytes
+
+    // Call it after a change of the other fields. Unknown keys outside the entries are lost.
+    void pack();
+    void hash();  // sets only `content`
+    std::size_t size() const;
+    // Appends the bytes of the map, or a part of them.
+    void append_to(base::Bytes& to, std::size_t offset = 0, std::size_t count = SIZE_MAX) const;
+    base::Bytes bytes() const;
 };
 
-// A part of a long catalog: some bytes of its `raw`. The parts of one catalog come in order. A part
+// Turns the catalog with the content `base` into another one: see catalog_patch.h.
+struct CatalogPatch {
+    std::uint64_t base = 0;
+    base::Bytes edits;
+
+    friend bool operator==(const CatalogPatch&, const CatalogPatch&) = default;
+};
+
+inline constexpr std::size_t max_patches = 64;  // of one update
+
+// Says which catalog the sender has. The patches, if there are any, lead to it one after the other.
+struct CatalogUpdate {
+    std::string machine_id;
+    std::uint64_t incarnation = 0;
+    std::uint64_t revision = 0;
+    std::uint64_t content = 0;
+    std::vector<CatalogPatch> patches{};
+
+    friend bool operator==(const CatalogUpdate&, const CatalogUpdate&) = default;
+};
+
+// Asks for the catalog of an update. `content` is that of the asker's copy, or 0 for the whole one.
+struct CatalogWant {
+    std::string machine_id;
+    std::uint64_t content = 0;
+
+    friend bool operator==(const CatalogWant&, const CatalogWant&) = default;
+};
+
+// A part of a long catalog: some bytes of its map. The parts of one catalog come in order. A part
 // with offset 0 begins another catalog.
 struct CatalogPart {
-    std::uint64_t size = 0;    // of the whole `raw`
+    std::uint64_t size = 0;    // of the whole map
     std::uint64_t offset = 0;  // of these bytes
     base::Bytes bytes;
 };
@@ -121,23 +130,22 @@ struct Announce {
     std::vector<Catalog> catalogs;
     std::optional<CatalogPart> part;
     std::vector<SequenceRequest> requests;
+    std::vector<CatalogUpdate> updates{};
+    std::vector<CatalogWant> wants{};
 };
 
 // Errors have the code `bad-announce`. Names are checked, but `address` and `policy` aren't
-// parsed and may be wrong. Unknown keys are ignored, but stay in the `raw` of a catalog.
+// parsed and may be wrong. Unknown keys are ignored, but stay in the bytes of a catalog.
 base::Result<Announce> read_announce(base::ByteView body);
 
 // Makes such a text: with `?` for other characters, and cut after `most` bytes.
 std::string as_printable(std::string_view text, std::size_t most);
 
-// Reads the `raw` of a catalog.
+// Reads the map of a catalog.
 base::Result<Catalog> read_catalog(base::ByteView raw);
 
-// Appends one msgpack map. For each catalog, it writes only `raw`.
+// Appends one msgpack map. Each catalog must have been read or packed.
 void append_announce(base::Bytes& to, const Announce& announce);
-
-// Makes the `raw` of a catalog from its other fields.
-base::Bytes make_catalog_raw(const Catalog& catalog);
 
 // The most bytes that one attached instance of this service takes in a catalog. Its policy isn't
 // counted.

@@ -14,20 +14,14 @@
 
 namespace jetway::envelope {
 
-namespace {
-
-using Hash = std::array<std::uint8_t, SHA256_DIGEST_LENGTH>;
-
-Hash sha256(base::ByteView bytes) {
-    Hash hash;
+Sha256 sha256(base::ByteView bytes) {
+    Sha256 hash;
     SHA256_CTX context;
     SHA256_Init(&context);
     SHA256_Update(&context, bytes.data(), bytes.size());
     SHA256_Final(hash.data(), &context);
     return hash;
 }
-
-}  // namespace
 
 std::uint64_t first_of_sha256(base::ByteView bytes) {
     return base::read_be<std::uint64_t>(sha256(bytes).data());
@@ -44,8 +38,8 @@ bool is_sha256_hex(std::string_view text) {
 
 // Compares the hashes, since they always have the same length.
 bool same_secret(std::string_view secret, std::string_view given) {
-    const Hash ours = sha256(base::as_bytes(secret));
-    const Hash theirs = sha256(base::as_bytes(given));
+    const Sha256 ours = sha256(base::as_bytes(secret));
+    const Sha256 theirs = sha256(base::as_bytes(given));
     return CRYPTO_memcmp(ours.data(), theirs.data(), ours.size()) == 0;
 }
 

@@ -1,6 +1,7 @@
 // SHA-256 digests, the comparison of secrets, and Base64. All of them use OpenSSL.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -9,6 +10,9 @@
 #include "base/bytes.h"
 
 namespace jetway::envelope {
+
+using Sha256 = std::array<std::uint8_t, 32>;
+Sha256 sha256(base::ByteView bytes);
 
 // The first 8 bytes of the SHA-256, as a big-endian number.
 std::uint64_t first_of_sha256(base::ByteView bytes);

@@ -19,12 +19,13 @@ using base::Result;
 
 constexpr std::size_t program_bytes_max = 64;
 
-constexpr std::array<std::string_view, 32> hello_keys = {
-    "protocol",     "role",    "machineId", "incarnation",  "services", "token",     "session",
-    "received",     "address", "limits",    "catalogParts", "streams",  "carries",   "connect",
-    "introduction", "to",      "pieces",    "idlePings",    "records",  "calls",     "accept",
-    "jobs",         "direct",  "observed",  "idleMs",       "dialPort", "ownFrames", "lastPath",
-    "backlog",      "topics",  "flows",     "earlier"};
+constexpr std::array<std::string_view, 34> hello_keys = {
+    "protocol", "role",     "machineId",      "incarnation", "services",     "token",
+    "session",  "received", "address",        "limits",      "catalogParts", "streams",
+    "carries",  "connect",  "introduction",   "to",          "pieces",       "idlePings",
+    "records",  "calls",    "accept",         "jobs",        "direct",       "observed",
+    "idleMs",   "dialPort", "ownFrames",      "lastPath",    "backlog",      "topics",
+    "flows",    "earlier",  "catalogPatches", "seeds"};
 
 Error bad_hello(std::string detail) {
     return {"bad-hello", std::move(detail)};
@@ -117,6 +118,18 @@ bool read_hello_key(Cursor& cursor, std::string_view key, Hello& hello, bool& ro
     }
     if (key == "catalogParts") {
         return cursor.read_boolean(hello.catalog_parts);
+    }
+    if (key == "catalogPatches") {
+        return cursor.read_boolean(hello.catalog_patches);
+    }
+    if (key == "seeds") {
+        std::uint32_t count = 0;
+        if (!cursor.read_array(count) || count > Hello::max_seeds) {
+            return false;
+        }
+        hello.seeds.resize(count);
+        return std::ranges::all_of(hello.seeds,
+                                   [&](std::uint64_t& one) { return cursor.read_unsigned(one); });
     }
     if (key == "streams") {
         return cursor.read_boolean(hello.streams);
@@ -327,7 +340,8 @@ void append_hello(base::Bytes& to, const Hello& hello) {
                (hello.idle_ms == 0 ? 0U : 1U) + (hello.dial_port == 0 ? 0U : 1U) +
                (hello.own_frames ? 1U : 0U) + (hello.last_path ? 1U : 0U) +
                (hello.backlog ? 1U : 0U) + (hello.topics ? 1U : 0U) + (hello.flows ? 1U : 0U) +
-               (hello.earlier == 0 ? 0U : 1U));
+               (hello.earlier == 0 ? 0U : 1U) + (hello.catalog_patches ? 1U : 0U) +
+               (hello.seeds.empty() ? 0U : 1U));
     packer.text("protocol").array(hello.protocol.size());
     for (const std::uint64_t version : hello.protocol) {
         packer.number(version);
@@ -359,6 +373,15 @@ void append_hello(base::Bytes& to, const Hello& hello) {
     }
     if (hello.catalog_parts) {
         packer.text("catalogParts").boolean(true);
+    }
+    if (hello.catalog_patches) {
+        packer.text("catalogPatches").boolean(true);
+    }
+    if (!hello.seeds.empty()) {
+        packer.text("seeds").array(hello.seeds.size());
+        for (const std::uint64_t seed : hello.seeds) {
+            packer.number(seed);
+        }
     }
     if (hello.streams) {
         packer.text("streams").boolean(true);

@@ -58,6 +58,10 @@ struct Hello {
     bool flows = false;       // the sender understands SETTLED, FLOW and PROGRESS
     std::uint64_t earlier = 0;  // envelopes that earlier connections of this session have brought
     std::string program{};      // the name of a client's program, for people
+    bool catalog_patches = false;  // this router understands `updates` and `wants` (announce.h)
+    std::vector<std::uint64_t> seeds{};  // a hash of each seed that has no TLS, at most max_seeds
+
+    static constexpr std::size_t max_seeds = 16;
 };
 
 // Errors have the code `bad-hello`. A reserved name, too many services, a key that comes twice, and

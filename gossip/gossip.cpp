@@ -4,11 +4,17 @@
 
 namespace jetway::gossip {
 
+namespace {
+
+constexpr base::Duration own_catalog_pause_max = std::chrono::milliseconds(100);
+
+}  // namespace
+
 Gossip::Gossip(Options options, std::string machine, std::uint64_t incarnation)
     : options_(options),
       incarnation_(incarnation),
       own_(&*machines_.try_emplace(std::move(machine)).first) {
-    replace_own_catalog(incarnation, 1, {});
+    replace_own_catalog(incarnation, 1, {}, {});
     own_catalog_changed();
 }
 
@@ -40,6 +46,7 @@ void Gossip::on_link_up(LinkId id, std::string neighbour, std::uint16_t cost, ba
     Link& link = links_[id];
     link.neighbour = std::move(neighbour);
     link.takes_parts = accepts.catalog_parts;
+    link.takes_patches = accepts.catalog_patches && options_.knows_patches;
     link.is_ephemeral = accepts.is_ephemeral;
     link.is_confined = accepts.is_confined;
     if (accepts.max_frame != 0) {
@@ -66,11 +73,17 @@ void Gossip::set_options(const Options& options, base::Instant now) {
 void Gossip::on_link_resumed(LinkId id, base::Instant now) {
     begin_call(now);
     if (const auto found = links_.find(id); found != links_.end()) {
-        found->second.assembling = false;
-        found->second.parts = {};
-        found->second.filling = false;
-        found->second.send_full = true;
-        found->second.full_at = base::Instant::min();
+        Link& link = found->second;
+        link.want_full =
+            link.want_full || link.assembling || link.uncounted || link.resumes_in_full;
+        link.send_full = link.send_full || link.filling || link.resumes_in_full;
+        link.assembling = link.filling = false;
+        link.parts = {};
+        if (link.in_parts) {
+            link.in_parts->sent = 0;
+        }
+        link.heartbeat = true;
+        link.full_at = link.want_full_at = base::Instant::min();
     }
 }
 
@@ -156,11 +169,13 @@ void Gossip::set_services(Services ours, base::Instant now) {
     own_catalog_changed();
 }
 
-void Gossip::set_topics(std::vector<std::string> names, base::Instant now) {
+void Gossip::set_topic(const std::string& name, bool is_published, base::Instant now) {
     begin_call(now);
-    make_own_catalog();
-    own_topics_ = std::move(names);
-    revise_own_catalog();
+    envelope::CatalogService entry;
+    entry.service.name = name;
+    entry.address = envelope::topic_address;
+    own_topics_[name].assign(is_published ? 1 : 0, entry);
+    own_catalog_changed();
 }
 
 void Gossip::set_addresses(std::vector<std::string> addresses, base::Instant now) {
@@ -219,36 +234,42 @@ void Gossip::set_continues(std::uint64_t incarnation, base::Instant now) {
 // Makes a new revision with the same services.
 void Gossip::revise_own_catalog() {
     const envelope::Catalog& present = *own_->second.catalog;
-    replace_own_catalog(present.incarnation, present.revision + 1, present.services);
+    replace_own_catalog(present.incarnation, present.revision + 1, present.services,
+                        present.topics);
     own_catalog_changed();
 }
 
-// When to make our catalog for the neighbours, and to offer it to them. To make a long one takes
-// time, so it doesn't happen more often than a link may get it.
+// When to make our catalog for the neighbours, and to offer it to them. A machine with many names
+// tends to change them often, so it gathers more changes into one revision.
 base::Instant Gossip::own_catalog_due() const {
-    if (links_.empty() || (own_offered_ && own_services_ == nullptr)) {
+    if (links_.empty() || (own_offered_ && own_services_ == nullptr && own_topics_.empty())) {
         return base::never;
     }
-    return own_offered_ ? own_made_at_ + pause_before(*own_->second.catalog) : now_;
+    const base::Duration pause =
+        std::min(pause_before(*own_->second.catalog), own_catalog_pause_max);
+    return own_offered_ ? own_made_at_ + pause : now_;
 }
 
-// Makes our catalog if set_services() was called since the last time. It is const because callers
-// see no difference: they were told of the change before.
+// Makes our catalog if set_services() or set_topic() was called since the last time. It is const
+// because callers see no difference: they were told of the change before.
 void Gossip::make_own_catalog() const {
-    if (own_services_ == nullptr) {
+    if (own_services_ == nullptr && own_topics_.empty()) {
         return;
     }
     own_made_at_ = now_;
-    std::vector<envelope::CatalogService> ours = std::exchange(own_services_, nullptr)();
     const envelope::Catalog& present = *own_->second.catalog;
-    if (ours == present.services) {
-        return;
+    const Services ours = std::exchange(own_services_, nullptr);
+    envelope::CatalogEntries services = ours ? ours(present.services) : present.services;
+    envelope::CatalogEntries topics = present.topics.with(std::exchange(own_topics_, {}));
+    if (services != present.services || topics != present.topics) {
+        replace_own_catalog(present.incarnation, present.revision + 1, std::move(services),
+                            std::move(topics));
     }
-    replace_own_catalog(present.incarnation, present.revision + 1, std::move(ours));
 }
 
 void Gossip::replace_own_catalog(std::uint64_t incarnation, std::uint64_t revision,
-                                 std::vector<envelope::CatalogService> services) const {
+                                 envelope::CatalogEntries services,
+                                 envelope::CatalogEntries topics) const {
     auto catalog = std::make_shared<envelope::Catalog>();
     catalog->machine_id = own_->first;
     catalog->incarnation = incarnation;
@@ -262,9 +283,7 @@ void Gossip::replace_own_catalog(std::uint64_t incarnation, std::uint64_t revisi
     catalog->wait_ms = static_cast<std::uint64_t>(mesh_wait_ / std::chrono::milliseconds(1));
     catalog->takes_feeds = true;
     catalog->hides_keys = true;
-    for (const std::string& name : own_topics_) {
-        catalog->topics.emplace_back().service.name = name;
-    }
+    catalog->topics = std::move(topics);
     catalog->continues = continues_;
     catalog->direct = makes_direct_links_;
     catalog->ephemeral = is_ephemeral_;
@@ -275,7 +294,8 @@ void Gossip::replace_own_catalog(std::uint64_t incarnation, std::uint64_t revisi
         catalog->started = incarnation_;
         catalog->uptime_ms = uptime_ms();
     }
-    catalog->raw = envelope::make_catalog_raw(*catalog);
+    catalog->pack();
+    own_->second.patches.add(own_->second.catalog.get(), *catalog);
     own_->second.catalog_id = id_of(*catalog);
     own_->second.catalog = std::move(catalog);
     own_offered_ = false;
@@ -413,7 +433,7 @@ bool Gossip::heard_whole(LinkId id) const {
 }
 
 std::vector<Report> Gossip::take_reports() {
-    const std::size_t size = own_->second.catalog->raw.size();
+    const std::size_t size = own_->second.catalog->size();
     const bool before = std::exchange(too_large_, size > max_catalog);
     if (too_large_ && !before) {
         reports_.push_back({Report::Level::error,

@@ -55,6 +55,7 @@ struct Accepts {
     base::Duration heartbeat_interval{};  // if the link has agreed on a longer one
     bool is_ephemeral = false;            // by its certificate, so it may announce no other machine
     bool is_confined = false;             // the same, and the CatalogWatch limits its catalog
+    bool catalog_patches = false;
 };
 
 // A hub has a route to each machine over each link, and sorting them takes long.
@@ -84,8 +85,8 @@ public:
     // down.
     void on_link_up(LinkId link, std::string neighbour, std::uint16_t cost, base::Instant now,
                     const Accepts& accepts = {});
-    // A suspended link has a new connection. Announcements may have been lost, so we send a full
-    // one. Everything learned over the link stays.
+    // A suspended link has a new connection. Announcements may have been lost, which the digest of
+    // a heartbeat shows. Everything learned over the link stays.
     void on_link_resumed(LinkId link, base::Instant now);
     // Changes the cost of all routes over this link. A suspect link is used only as a last resort.
     void set_link_quality(LinkId link, std::uint16_t penalty, bool is_suspect, base::Instant now);
@@ -102,10 +103,11 @@ public:
     // Call it when the services of this machine may have changed. `ours` is only called when the
     // catalog is read or sent the next time. So many changes between two announcements cost one new
     // catalog. It gets a new revision if the services are really different.
-    using Services = std::function<std::vector<envelope::CatalogService>()>;
+    using Services =
+        std::function<envelope::CatalogEntries(const envelope::CatalogEntries& present)>;
     void set_services(Services ours, base::Instant now);
-    // The names that this machine publishes.
-    void set_topics(std::vector<std::string> names, base::Instant now);
+    // This machine begins or ceases to publish a name. Its catalog follows as for services.
+    void set_topic(const std::string& name, bool is_published, base::Instant now);
     // Where other routers can dial this machine.
     void set_addresses(std::vector<std::string> addresses, base::Instant now);
     // Our catalog says whether this router makes direct links.
@@ -242,7 +244,15 @@ private:
     void learn(LinkId id, const Link& link, Record& record, const envelope::RouteEntry& entry,
                base::Instant now);
     void count_catalog(LinkId id, Link& link, Record& record, const CatalogId& catalog);
-    void hear_catalog(LinkId id, Link& link, envelope::Catalog& catalog, base::Instant now);
+    Record* admit_catalog(LinkId id, Link& link, const std::string& machine,
+                          const CatalogId& catalog, base::Instant now);
+    void hear_catalog(LinkId id, Link& link, envelope::Catalog& catalog, base::Instant now,
+                      Patches patches = {});
+    void hear_update(LinkId id, Link& link, const envelope::CatalogUpdate& update,
+                     base::Instant now);
+    void hear_want(LinkId id, Link& link, const envelope::CatalogWant& want);
+    void store_catalog(LinkId id, Record& record, envelope::Catalog catalog,
+                       const CatalogId& as_heard, Patches patches);
     void hear_part(LinkId id, Link& link, const envelope::CatalogPart& part, base::Instant now);
     void hear_own_catalog(Link& link, const envelope::Catalog& catalog, base::Instant now);
     void overtake(base::Instant now);
@@ -257,6 +267,8 @@ private:
     void refuse(Link& link, std::string_view machine, std::string reason, base::Instant now);
     bool refuse_machine(LinkId id, Link& link, std::string_view machine, base::Instant now);
     bool filter(Link& link, envelope::Catalog& catalog, base::Instant now);
+    bool adds_only_allowed(const Link& link, const envelope::Catalog& before,
+                           const envelope::Catalog& after) const;
     void filter_again(Record& record);
     void refuse_again(LinkId id, Link& link, base::Instant now);
     void filter_all_again();
@@ -284,7 +296,8 @@ private:
     base::Instant own_catalog_due() const;
     void make_own_catalog() const;
     void replace_own_catalog(std::uint64_t incarnation, std::uint64_t revision,
-                             std::vector<envelope::CatalogService> services) const;
+                             envelope::CatalogEntries services,
+                             envelope::CatalogEntries topics) const;
     void revise_own_catalog();
     void own_catalog_changed();
     base::Duration heartbeat_interval(const Link& link) const;
@@ -295,8 +308,12 @@ private:
 
     // send.cpp: writes announcements.
     static bool lacks_catalog(const Machine& machine, const Exchange& exchange);
-    static base::Instant catalog_due(const Link& link, const Record& record,
-                                     const Exchange& exchange);
+    bool may_defer(const Link& link, const Record& record, const Exchange& exchange) const;
+    std::optional<Patches> patches_for(const Link& link, const Record& record,
+                                       const Exchange& exchange) const;
+    base::Instant catalog_due(const Link& link, const Record& record,
+                              const Exchange& exchange) const;
+    void list_deferred(LinkId id, Link& link);
     Offer offer_of(const Record& record, const Link& to) const;
     void write_due_links(const std::function<bool(LinkId)>& takes_more, std::vector<Outgoing>& out);
     base::Instant next_burst(const Link& link) const;
@@ -317,7 +334,7 @@ private:
     Machines machines_;  // including our own
     Record* own_;
     std::vector<std::string> own_addresses_;
-    std::vector<std::string> own_topics_;
+    mutable envelope::CatalogEntries::ByName own_topics_;  // changes that our catalog lacks yet
     mutable Services own_services_;  // not in our catalog yet; null if there are none
     mutable base::Instant own_made_at_ = base::Instant::min();  // when we last made our catalog
     mutable bool own_offered_ = false;  // the links know of our present catalog

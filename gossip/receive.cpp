@@ -28,15 +28,16 @@ constexpr std::uint8_t most_misnamed = 3;
 // services. All routers choose the same one. If it is false, its machine hears of it, and announces
 // a newer one.
 bool newer(const envelope::Catalog& a, const envelope::Catalog& b) {
-    return std::forward_as_tuple(a.incarnation, a.revision, a.raw.size(), a.raw) >
-           std::forward_as_tuple(b.incarnation, b.revision, b.raw.size(), b.raw);
+    const std::tuple of_a(a.incarnation, a.revision, a.size());
+    const std::tuple of_b(b.incarnation, b.revision, b.size());
+    return of_a != of_b ? of_a > of_b : a.content != b.content && a.bytes() > b.bytes();
 }
 
 // Where rules have removed services, a false catalog wins that is shorter than the whole one. Its
 // machine knows it by a service that the whole one doesn't have.
 bool has_invented_service(const envelope::Catalog& heard, const envelope::Catalog& own) {
     if (heard.incarnation != own.incarnation || heard.revision != own.revision ||
-        heard.raw == own.raw) {
+        heard.content == own.content) {
         return false;
     }
     std::set<std::string_view> names;
@@ -90,6 +91,9 @@ bool Gossip::on_announce(LinkId id, base::ByteView body, base::Instant now) {
     if (announce.part) {
         hear_part(id, link, *announce.part, now);
     }
+    for (const envelope::CatalogUpdate& update : announce.updates) {
+        hear_update(id, link, update, now);
+    }
     if (!announce.more) {
         if (link.assembling) {
             end_full(id, link);
@@ -99,6 +103,9 @@ bool Gossip::on_announce(LinkId id, base::ByteView body, base::Instant now) {
     settle_touched(now);
     for (const envelope::SequenceRequest& request : announce.requests) {
         hear_request(id, link, request, now);
+    }
+    for (const envelope::CatalogWant& want : announce.wants) {
+        hear_want(id, link, want);
     }
     link.send_full = link.send_full || announce.want_full;
     return true;
@@ -191,6 +198,9 @@ void Gossip::hear_route(LinkId id, Link& link, const envelope::RouteEntry& entry
     } else if (!jump) {
         found->second.routes.drop(id);
     }
+    if (link.has_deferred && lacks_catalog(found->second, exchange)) {
+        mark_changed(id, link, *found, false);  // the neighbour may depend on us now
+    }
     touch(*found);
 }
 
@@ -260,7 +270,8 @@ void Gossip::overtake(base::Instant now) {
     if (const auto incarnation = own_number_.incarnations.take(now)) {
         make_own_catalog();
         const envelope::Catalog& ours = *own_->second.catalog;
-        replace_own_catalog(std::max(*incarnation, ours.incarnation) + 1, 1, ours.services);
+        replace_own_catalog(std::max(*incarnation, ours.incarnation) + 1, 1, ours.services,
+                            ours.topics);
         own_catalog_changed();
         reports_.push_back({Report::Level::info,
                             "catalog-restored",
@@ -270,20 +281,81 @@ void Gossip::overtake(base::Instant now) {
 
 // --- catalogs
 
-void Gossip::hear_catalog(LinkId id, Link& link, envelope::Catalog& catalog, base::Instant now) {
-    const CatalogId catalog_id = id_of(catalog);
-    if (catalog.machine_id != own_->first && refuse_machine(id, link, catalog.machine_id, now)) {
-        count_refused(link, catalog.machine_id, 0, catalog_id.digest);
-        return;
+// Counts the catalog that a neighbour announces. Returns null if the neighbour may not announce it.
+Record* Gossip::admit_catalog(LinkId id, Link& link, const std::string& machine,
+                              const CatalogId& catalog, base::Instant now) {
+    if (machine != own_->first && refuse_machine(id, link, machine, now)) {
+        count_refused(link, machine, 0, catalog.digest);
+        return nullptr;
     }
-    const auto found = machines_.find(catalog.machine_id);
+    const auto found = machines_.find(machine);
     const Exchange* exchange = found != machines_.end() ? found->second.find(id) : nullptr;
     if (exchange == nullptr || exchange->heard_route == 0) {
-        refuse(link, catalog.machine_id, "its catalog came without a route to the machine", now);
-        count_refused(link, catalog.machine_id, 0, catalog_id.digest);
+        refuse(link, machine, "its catalog came without a route to the machine", now);
+        count_refused(link, machine, 0, catalog.digest);
+        return nullptr;
+    }
+    count_catalog(id, link, *found, catalog);
+    return &*found;
+}
+
+// If the patches lead from our copy to the update's catalog, it counts as if it had come whole.
+// Otherwise we ask for it, unless we have the same or a newer one.
+void Gossip::hear_update(LinkId id, Link& link, const envelope::CatalogUpdate& update,
+                         base::Instant now) {
+    const CatalogId heard{
+        envelope::catalog_digest(update.machine_id, update.incarnation, update.revision),
+        update.content};
+    Record* record = admit_catalog(id, link, update.machine_id, heard, now);
+    if (record == nullptr) {
         return;
     }
-    count_catalog(id, link, *found, catalog_id);
+    const Machine& machine = record->second;
+    const envelope::Catalog* ours = machine.catalog.get();
+    const bool takes_older = record != own_ && !transit_ && !machine.is_catalog_announced();
+    if (ours != nullptr && ((heard == machine.catalog_id && !machine.is_altered()) ||
+                            (std::pair(update.incarnation, update.revision) <
+                                 std::pair(ours->incarnation, ours->revision) &&
+                             !takes_older))) {
+        return;
+    }
+    std::uint64_t held =
+        ours != nullptr && record != own_ && !machine.is_altered() ? ours->content : 0;
+    const auto first = std::ranges::find(update.patches, held, &envelope::CatalogPatch::base);
+    if (held != 0 && first != update.patches.end()) {
+        const Patches patches(first, update.patches.end());
+        if (std::optional<envelope::Catalog> catalog = patched(*ours, patches, update)) {
+            return hear_catalog(id, link, *catalog, now, patches);
+        }
+        ++counters_.malformed;
+        report_peer(link,
+                    {Report::Level::warning,
+                     "bad-announce",
+                     {{"detail", "a patch doesn't lead to the catalog of " + update.machine_id}}},
+                    now);
+        held = 0;
+    }
+    link.wants[update.machine_id] = held == update.content ? 0 : held;
+}
+
+void Gossip::hear_want(LinkId id, Link& link, const envelope::CatalogWant& want) {
+    const auto found = machines_.find(want.machine_id);
+    Exchange* exchange = found != machines_.end() ? found->second.find(id) : nullptr;
+    if (exchange != nullptr && exchange->announced_catalog.digest != 0) {
+        exchange->is_wanted = true;
+        exchange->announced_catalog.content = want.content;
+        mark_changed(id, link, *found, false);
+    }
+}
+
+// `patches` have made it from our copy, if there are any.
+void Gossip::hear_catalog(LinkId id, Link& link, envelope::Catalog& catalog, base::Instant now,
+                          Patches patches) {
+    const CatalogId catalog_id = id_of(catalog);
+    Record* found = admit_catalog(id, link, catalog.machine_id, catalog_id, now);
+    if (found == nullptr) {
+        return;
+    }
     const std::uint64_t latest = latest_incarnation(now);
     if (catalog.incarnation > latest || catalog.revision > max_revision) {
         // If it is just beyond the limit, a router with a faster clock may believe it. Then we must
@@ -296,11 +368,11 @@ void Gossip::hear_catalog(LinkId id, Link& link, envelope::Catalog& catalog, bas
                now);
         return;
     }
-    if (&*found == own_) {
+    if (found == own_) {
         hear_own_catalog(link, catalog, now);
         return;
     }
-    if (catalog.raw.size() > max_catalog) {
+    if (catalog.size() > max_catalog) {
         refuse(link, catalog.machine_id, "its catalog is larger than 8 MiB", now);
         return;
     }
@@ -314,7 +386,8 @@ void Gossip::hear_catalog(LinkId id, Link& link, envelope::Catalog& catalog, bas
             refuse(link, catalog.machine_id, std::move(why), now);
         }
     }
-    if (!replaces() || (filter(link, catalog, now) && !replaces())) {
+    const bool is_allowed = !patches.empty() && adds_only_allowed(link, *machine.catalog, catalog);
+    if (!replaces() || (!is_allowed && filter(link, catalog, now) && !replaces())) {
         return;
     }
     // Rules had shortened our copy. The neighbours have the same numbers, so no digest shows it.
@@ -323,13 +396,26 @@ void Gossip::hear_catalog(LinkId id, Link& link, envelope::Catalog& catalog, bas
             other.send_full = other.send_full || other_id != id;
         }
     }
-    catalog.services.shrink_to_fit();
+    store_catalog(id, *found, std::move(catalog), catalog_id, patches);
+}
+
+void Gossip::store_catalog(LinkId id, Record& record, envelope::Catalog catalog,
+                           const CatalogId& as_heard, Patches patches) {
+    Machine& machine = record.second;
+    const envelope::Catalog* before = machine.catalog.get();
+    const bool is_change =
+        before != nullptr && !machine.is_altered() && catalog.content == as_heard.content &&
+        before->incarnation == catalog.incarnation && before->revision < catalog.revision;
+    machine.patches.add(is_change ? before : nullptr, catalog, patches);
+    const LearnedRoute* via = machine.routes.find(id);
+    machine.follows_routes = is_change && !catalog.stopping && via != nullptr &&
+                             via->announced_cost < machine.routes.offer().cost;
     machine.catalog = std::make_shared<const envelope::Catalog>(std::move(catalog));
-    machine.catalog_id = catalog_id;
+    machine.catalog_id = as_heard;
     ++version_;
-    note_changed(*found);
+    note_changed(record);
     const std::uint64_t offered = machine.offer_digest;
-    offer_changed(*found);
+    offer_changed(record);
     machine.offer_digest = offered;  // the route has not changed
 }
 

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "envelope/digest.h"
-
 namespace jetway::gossip {
 
 namespace {
@@ -17,11 +15,11 @@ auto place(std::vector<Exchange>& exchanges, LinkId link) {
 
 CatalogId id_of(const envelope::Catalog& catalog) {
     return {envelope::catalog_digest(catalog.machine_id, catalog.incarnation, catalog.revision),
-            envelope::first_of_sha256(catalog.raw)};
+            catalog.content};
 }
 
 base::Duration pause_before(const envelope::Catalog& catalog) {
-    return std::chrono::microseconds(catalog.raw.size());
+    return std::chrono::microseconds(catalog.size());
 }
 
 Exchange* Machine::find(LinkId link) {
@@ -78,7 +76,7 @@ std::uint16_t Link::cost_via(std::uint16_t announced) const {
 
 base::Instant Link::due() const {
     base::Instant at = base::never;
-    if (heartbeat || !changed.empty() || !requests.empty()) {
+    if (heartbeat || !changed.empty() || !requests.empty() || !wants.empty()) {
         at = burst_at;
     }
     at = std::min(at, std::max(burst_at, catalogs_at));

@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "gossip/patch_log.h"
 #include "gossip/routes.h"
 #include "gossip/rules.h"
 
@@ -20,14 +21,17 @@ namespace jetway::gossip {
 // Tells a catalog from all others, also from a false one that bears the same numbers.
 struct CatalogId {
     std::uint64_t digest = 0;   // what it adds to a link's digest; 0 if there is no catalog
-    std::uint64_t content = 0;  // the first 8 bytes of the SHA-256 of its `raw`
+    std::uint64_t content = 0;  // see envelope::Catalog
 
     friend bool operator==(const CatalogId&, const CatalogId&) = default;
 };
 
 CatalogId id_of(const envelope::Catalog& catalog);
 
-// How long a catalog waits after the one before it: 1 µs for each of its bytes. So the catalogs of
+// Neighbours get a catalog up to this size without being asked whether they have it.
+inline constexpr std::size_t small_catalog_bytes = 4'096;
+
+// How long a whole catalog waits after the one before it: 1 µs for each of its bytes. So the catalogs of
 // one machine take at most 1 MB/s of a link, however often its services change.
 base::Duration pause_before(const envelope::Catalog& catalog);
 
@@ -44,10 +48,12 @@ struct Exchange {
     bool repeat = false;   // send the route again, even if it is the same
     bool retract = false;  // retract the route first, even if there is a new one
     bool asked = false;    // we sent a request over this link since the machine's last `due`
+    bool is_wanted = false;  // the neighbour has asked for the catalog
+    bool was_sent = false;   // before the full announcement, the neighbour had the catalog from us
     std::uint64_t heard_route = 0;
     std::uint64_t announced_route = 0;
     CatalogId heard_catalog;
-    CatalogId announced_catalog;
+    CatalogId announced_catalog;  // with `is_wanted`, its content is that of the neighbour's copy
     base::Instant catalog_sent_at = base::Instant::min();  // the last one
 
     bool empty() const {
@@ -62,6 +68,7 @@ struct Machine {
     // The newest that a neighbour announced. It never changes: a new one replaces it.
     std::shared_ptr<const envelope::Catalog> catalog;
     CatalogId catalog_id;               // as it came, before the rules removed services from it
+    PatchLog patches;
     std::uint64_t offer_digest = 0;     // 0 if it isn't computed yet
     std::vector<Exchange> exchanges;    // sorted by link
     base::Instant due = base::never;    // when to ask again or, without routes, when to forget it
@@ -69,10 +76,13 @@ struct Machine {
     base::Instant passed_at{};
     std::uint64_t changed_in = 0;  // number of the call that last listed it as changed
     std::uint8_t asks = 0;         // requests without success so far; each doubles the wait
+    std::uint8_t urgent_asks = 0;  // the same without a sound route, since its routes last changed
     bool forgetting = false;       // `due` is the time to forget it
     bool touched = false;          // its route must be selected again
     bool was_ephemeral = false;    // by the last catalog that was forgotten
+    bool follows_routes = false;   // its catalog is a change that came from the machine's direction
 
+    bool is_altered() const { return catalog->content != catalog_id.content; }
     Exchange* find(LinkId link);
     Exchange& at(LinkId link);  // creates it if there is none
     void forget(LinkId link);
@@ -97,7 +107,7 @@ struct CatalogInParts {
     const Record* of = nullptr;
     std::shared_ptr<const envelope::Catalog> catalog;
     CatalogId id;
-    std::size_t sent = 0;  // bytes of its `raw`
+    std::size_t sent = 0;  // bytes
 };
 
 struct PendingRequest {
@@ -146,6 +156,11 @@ struct Link {
 
     // To be sent. Each …_at is the earliest time to send it.
     bool takes_parts = false;  // the neighbour understands long catalogs in parts
+    bool takes_patches = false;
+    bool has_deferred = false;  // the next heartbeat names catalogs that the neighbour should have
+    // The link has carried something whose loss no digest would show.
+    bool resumes_in_full = false;
+    bool has_begun = false;  // its first full announcement
     bool is_ephemeral = false;
     bool is_confined = false;
     // An announcement stops growing at this size. So envelopes never wait long behind one.
@@ -166,6 +181,7 @@ struct Link {
     std::vector<Record*> catalogs;           // the same for their catalogs, which follow the routes
     std::optional<CatalogInParts> in_parts;  // belongs to one of them
     std::map<std::string, PendingRequest, std::less<>> requests;
+    std::map<std::string, std::uint64_t> wants;  // see envelope::CatalogWant
 
     // Sends a request with the next announcement. Two requests for the same machine become one.
     void request(const std::string& machine, PendingRequest request);

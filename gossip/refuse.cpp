@@ -97,9 +97,29 @@ bool Gossip::filter(Link& link, envelope::Catalog& catalog, base::Instant now) {
                now);
         counters_.refused += lacks - 1;
         link.refusals += lacks - 1;
-        catalog.raw = envelope::make_catalog_raw(catalog);
+        catalog.pack();
     }
     return lacks > 0;
+}
+
+// `before` has passed the rules for all neighbours, and is filtered again when they change. So only
+// the new entries need a check, unless the neighbour has rules of its own or the roles have changed.
+bool Gossip::adds_only_allowed(const Link& link, const envelope::Catalog& before,
+                               const envelope::Catalog& after) const {
+    if (link.backup || rules_.of(link.neighbour) != nullptr ||
+        before.role_proof != after.role_proof || before.confined != after.confined) {
+        return false;
+    }
+    bool is_allowed = true;
+    const auto check = [&](std::size_t, const envelope::CatalogEntries::Item& item, bool is_added) {
+        is_allowed = is_allowed && (!is_added || rules_.may_list(link.neighbour, after.machine_id,
+                                                                 item.entry->service.name));
+    };
+    if (rules_.lists != nullptr || !rules_.access.rules.empty()) {
+        before.services.compare(after.services, check);
+        before.topics.compare(after.topics, check);
+    }
+    return is_allowed;
 }
 
 void Gossip::set_rules(Rules rules, base::Instant now) {
@@ -168,8 +188,10 @@ void Gossip::filter_again(Record& record) {
         });
     };
     auto next = std::make_shared<envelope::Catalog>(*machine.catalog);
-    if (std::erase_if(next->services, gone) + std::erase_if(next->topics, gone) > 0) {
-        next->raw = envelope::make_catalog_raw(*next);
+    if (next->services.erase_if(gone) + next->topics.erase_if(gone) > 0) {
+        next->pack();
+        machine.patches.clear();
+        machine.follows_routes = false;
         machine.catalog = std::move(next);
         ++version_;
         note_changed(record);

@@ -55,8 +55,8 @@ std::uint32_t Rules::filter(std::string_view neighbour, envelope::Catalog& catal
         }
         return !may;
     };
-    const std::size_t services = std::erase_if(catalog.services, is_refused);
-    return static_cast<std::uint32_t>(services + std::erase_if(catalog.topics, is_refused));
+    const std::size_t services = catalog.services.erase_if(is_refused);
+    return static_cast<std::uint32_t>(services + catalog.topics.erase_if(is_refused));
 }
 
 }  // namespace jetway::gossip

@@ -30,8 +30,20 @@ public:
         announce_.routes.push_back(std::move(route));
     }
     void add(const envelope::Catalog& catalog) {
-        count(catalog.raw.size());
-        announce_.catalogs.emplace_back().raw = catalog.raw;
+        count(catalog.size());
+        announce_.catalogs.push_back(catalog);
+    }
+    void add(const envelope::Catalog& catalog, Patches patches) {
+        count(catalog.machine_id.size() + 32 + bytes_of(patches));
+        announce_.updates.push_back({catalog.machine_id,
+                                     catalog.incarnation,
+                                     catalog.revision,
+                                     catalog.content,
+                                     {patches.begin(), patches.end()}});
+    }
+    void add(envelope::CatalogWant want) {
+        count(want.machine_id.size() + 16);
+        announce_.wants.push_back(std::move(want));
     }
     void add(envelope::CatalogPart part) {
         count(part.bytes.size());
@@ -78,16 +90,58 @@ private:
 bool Gossip::lacks_catalog(const Machine& machine, const Exchange& exchange) {
     return machine.catalog && exchange.announced_route != 0 &&
            exchange.announced_catalog != machine.catalog_id &&
-           exchange.heard_catalog != machine.catalog_id &&
-           machine.catalog->raw.size() <= max_catalog;
+           exchange.heard_catalog != machine.catalog_id && machine.catalog->size() <= max_catalog;
 }
 
-// When the neighbour may get the machine's catalog. If it has none from us, it gets it at once.
+// A change spreads away from its machine, along the routes. A neighbour that is no further from the
+// machine than we are gets it from another router. We only name the catalog to that neighbour with
+// the next heartbeat, and it asks if it lacks it. This is the lazy push of Plumtree (Leitão, Pereira
+// and Rodrigues, 2007).
+bool Gossip::may_defer(const Link& link, const Record& record, const Exchange& exchange) const {
+    const Machine& machine = record.second;
+    if (!machine.follows_routes || !link.takes_patches || link.backup || exchange.is_wanted ||
+        record.first == link.neighbour ||
+        (exchange.announced_catalog.digest == 0 && exchange.heard_catalog.digest == 0)) {
+        return false;
+    }
+    const LearnedRoute* theirs = machine.routes.find(exchange.link);
+    const std::uint16_t cost = machine.routes.offer().cost;
+    const auto neighbour = machines_.find(link.neighbour);
+    return theirs != nullptr && theirs->announced_cost <= cost && cost < backup_cost &&
+           neighbour != machines_.end() && neighbour->second.catalog != nullptr &&
+           !neighbour->second.catalog->filters;
+}
+
+// Nothing if the neighbour needs the whole catalog. Without patches, the catalog is only named.
+std::optional<Patches> Gossip::patches_for(const Link& link, const Record& record,
+                                           const Exchange& exchange) const {
+    const Machine& machine = record.second;
+    if (!link.takes_patches || is_confined_ || machine.catalog == nullptr || machine.is_altered()) {
+        return std::nullopt;
+    }
+    if (may_defer(link, record, exchange)) {
+        return Patches();
+    }
+    std::optional<Patches> patches = machine.patches.since(exchange.announced_catalog.content);
+    if (const auto shorter = machine.patches.since(exchange.heard_catalog.content);
+        shorter && !exchange.is_wanted && (!patches || shorter->size() < patches->size())) {
+        patches = shorter;
+    }
+    if (patches && bytes_of(*patches) <= link.enough) {
+        return patches;
+    }
+    const bool may_have_it = exchange.announced_catalog.digest == 0 &&
+                             (exchange.was_sent || machine.catalog->size() > small_catalog_bytes);
+    return may_have_it ? std::optional(Patches()) : std::nullopt;
+}
+
+// When the neighbour may get the machine's catalog. It gets the first one and patches at once.
 base::Instant Gossip::catalog_due(const Link& link, const Record& record,
-                                  const Exchange& exchange) {
+                                  const Exchange& exchange) const {
     const bool begun = link.in_parts && link.in_parts->of == &record;
     const auto& catalog = begun ? link.in_parts->catalog : record.second.catalog;
-    if (catalog == nullptr || exchange.announced_catalog.digest == 0) {
+    if (catalog == nullptr || exchange.announced_catalog.digest == 0 ||
+        (!begun && patches_for(link, record, exchange))) {
         return base::Instant::min();
     }
     return exchange.catalog_sent_at + pause_before(*catalog);
@@ -175,10 +229,12 @@ void Gossip::write_link(LinkId id, Link& link, std::vector<Outgoing>& out) {
         link.want_full_at = now_ + full_interval;
         ++counters_.full_asked;
         writer.want_full();
+        link.resumes_in_full = true;
     }
     if (link.heartbeat) {
         link.heartbeat = false;
         writer.heartbeat();
+        list_deferred(id, link);
     }
     const bool has_requests = !link.requests.empty();
     if (has_requests || !link.changed.empty()) {
@@ -200,11 +256,26 @@ void Gossip::write_link(LinkId id, Link& link, std::vector<Outgoing>& out) {
     }
 }
 
+void Gossip::list_deferred(LinkId id, Link& link) {
+    if (!std::exchange(link.has_deferred, false)) {
+        return;
+    }
+    for (Record& record : machines_) {
+        Exchange* exchange = record.second.find(id);
+        if (exchange != nullptr && !exchange->listed && lacks_catalog(record.second, *exchange) &&
+            link.is_open()) {
+            exchange->listed = true;
+            link.catalogs.push_back(&record);
+        }
+    }
+}
+
 // Starts from nothing: all routes and catalogs that we offer are to be written. The neighbour drops
 // everything else that it had from us.
 void Gossip::begin_full_to(LinkId id, Link& link) {
     link.send_full = false;
     link.filling = true;
+    link.resumes_in_full = std::exchange(link.has_begun, true);
     link.full_at = now_ + full_interval;
     link.announced_digest = 0;
     link.changed.clear();
@@ -215,6 +286,9 @@ void Gossip::begin_full_to(LinkId id, Link& link) {
         Exchange* exchange = record.second.find(id);
         if (exchange != nullptr) {
             exchange->changed = exchange->listed = exchange->repeat = exchange->retract = false;
+            exchange->is_wanted = false;
+            exchange->was_sent = exchange->announced_catalog.digest != 0 &&
+                                 exchange->announced_catalog == record.second.catalog_id;
             exchange->announced_route = 0;
             exchange->announced_catalog = {};
         }
@@ -232,6 +306,11 @@ void Gossip::write_requests(Link& link, Writer& writer) {
         writer.add(envelope::SequenceRequest{machine, request.sequence, request.hops_left});
         link.requests.erase(link.requests.begin());
     }
+    while (!link.wants.empty() && writer.room() > 0) {
+        const auto want = link.wants.extract(link.wants.begin());
+        writer.add(envelope::CatalogWant{want.key(), want.mapped()});
+        link.resumes_in_full = true;
+    }
 }
 
 void Gossip::write_routes(LinkId id, Link& link, Writer& writer) {
@@ -247,8 +326,13 @@ void Gossip::write_routes(LinkId id, Link& link, Writer& writer) {
         write_route(link, record, exchange, writer);
         exchange.repeat = false;
         if (lacks_catalog(record.second, exchange) && !exchange.listed && link.is_open()) {
-            exchange.listed = true;
-            link.catalogs.push_back(&record);
+            if (may_defer(link, record, exchange)) {
+                link.has_deferred = true;
+                link.heartbeat_at = std::min(link.heartbeat_at, now_ + options_.interval);
+            } else {
+                exchange.listed = true;
+                link.catalogs.push_back(&record);
+            }
         }
         if (exchange.empty()) {
             emptied_.push_back(&record);
@@ -334,7 +418,12 @@ bool Gossip::write_catalog(Link& link, const Record& record, Exchange& exchange,
         return true;
     }
     CatalogId sent = machine.catalog_id;
-    if (begun || (link.takes_parts && machine.catalog->raw.size() > link.enough)) {
+    if (const auto patches = begun ? std::nullopt : patches_for(link, record, exchange)) {
+        if (!writer.fits(bytes_of(*patches) + 1)) {
+            return false;
+        }
+        writer.add(*machine.catalog, *patches);
+    } else if (begun || (link.takes_parts && machine.catalog->size() > link.enough)) {
         if (!parts) {
             parts = CatalogInParts{&record, machine.catalog, sent, 0};
         }
@@ -343,27 +432,31 @@ bool Gossip::write_catalog(Link& link, const Record& record, Exchange& exchange,
         }
         sent = parts->id;
         parts.reset();
-    } else if (writer.fits(machine.catalog->raw.size())) {
+        exchange.catalog_sent_at = now_;
+    } else if (writer.fits(machine.catalog->size())) {
         writer.add(*machine.catalog);
+        exchange.catalog_sent_at = now_;
     } else {
         return false;
     }
+    link.resumes_in_full = link.resumes_in_full || sent.digest == exchange.announced_catalog.digest;
     link.announced_digest += sent.digest - exchange.announced_catalog.digest;
     exchange.announced_catalog = sent;
-    exchange.catalog_sent_at = now_;
+    exchange.is_wanted = exchange.was_sent = false;
     return true;
 }
 
 // Returns true if that was the last part.
 bool Gossip::write_part(CatalogInParts& parts, Writer& writer, std::size_t most) {
-    const base::Bytes& raw = parts.catalog->raw;
-    const std::size_t size = std::min({writer.room_for_part(), most, raw.size() - parts.sent});
+    const std::size_t whole = parts.catalog->size();
+    const std::size_t size = std::min({writer.room_for_part(), most, whole - parts.sent});
     if (size > 0) {
-        const base::ByteView bytes = base::ByteView(raw).subspan(parts.sent, size);
-        writer.add(envelope::CatalogPart{raw.size(), parts.sent, {bytes.begin(), bytes.end()}});
+        envelope::CatalogPart part{whole, parts.sent, {}};
+        parts.catalog->append_to(part.bytes, parts.sent, size);
+        writer.add(std::move(part));
         parts.sent += size;
     }
-    return parts.sent == raw.size();
+    return parts.sent == whole;
 }
 
 }  // namespace jetway::gossip

@@ -15,6 +15,7 @@ constexpr base::Duration distance_kept = std::chrono::minutes(10);
 // Stale announcements end with their link, long before this. Kept distances count as machines.
 constexpr base::Duration ephemeral_distance_kept = std::chrono::minutes(1);
 constexpr std::uint8_t most_doublings = 8;  // of request_repeat: up to 64 s
+constexpr int quick_asks = 1;  // without a sound route; then the interval doubles three times
 constexpr std::uint8_t request_hops = 255;
 
 }  // namespace
@@ -89,6 +90,7 @@ void Gossip::settle(Record& record, base::Instant now) {
     }
     if (machine.routes.starves()) {
         if (machine.routes.starves_badly()) {
+            machine.urgent_asks = 0;
             ask(record, now);
             set_due(record, std::min(machine.due, now + request_interval()));
         } else if (machine.due == base::never) {
@@ -121,10 +123,12 @@ void Gossip::on_machine_due(Record& record, base::Instant now) {
         exchange.asked = false;
     }
     ask(record, now);
-    // Without a sound route we keep asking fast. For a better route than the present one we ask less
+    // Without a sound route we keep asking, fast at first and after each news. For a better route than the present one we ask less
     // and less, since the neighbour that announces it may be lying.
     if (machine.routes.starves_badly()) {
-        set_due(record, now + request_interval());
+        machine.urgent_asks = std::min<std::uint8_t>(quick_asks + 3, machine.urgent_asks + 1U);
+        set_due(record,
+                now + request_interval() * (1 << std::max(0, machine.urgent_asks - quick_asks)));
     } else {
         machine.asks = std::min<std::uint8_t>(most_doublings, machine.asks + 1U);
         set_due(record, now + request_interval() * (1U << machine.asks));
@@ -160,6 +164,8 @@ void Gossip::forget_catalog(Record& record) {
         record.second.was_ephemeral = catalog->ephemeral;
     }
     record.second.catalog_id = {};
+    record.second.patches.clear();
+    record.second.follows_routes = false;
     for (Exchange& exchange : record.second.exchanges) {
         exchange.retract = exchange.announced_route != 0;
     }

@@ -18,6 +18,7 @@ constexpr std::size_t session_size_min = 16;
 envelope::Hello hello_to_client(const Options& options) {
     envelope::Hello hello = our_hello(options);
     // Only routers want to know.
+    hello.catalog_patches = false;
     hello.catalog_parts = hello.streams = hello.pieces = hello.idle_pings = hello.records = false;
     hello.calls = hello.jobs = true;
     return hello;

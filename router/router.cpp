@@ -349,10 +349,10 @@ void Router::on_goodbye(TerminalId from, const envelope::Goodbye& goodbye) {
 void Router::on_link_up(const Neighbour& neighbour, std::uint16_t cost) {
     const base::Duration heartbeat_interval =
         connections_.find(neighbour.terminal)->terminal.liveness().heartbeat_interval();
-    gossip_.on_link_up(
-        neighbour.id, neighbour.machine, cost, now_,
-        {neighbour.catalog_parts, neighbour.max_frame, heartbeat_interval,
-         neighbour.certificate.claims.is_ephemeral, is_confined(neighbour.certificate.claims)});
+    gossip_.on_link_up(neighbour.id, neighbour.machine, cost, now_,
+                       {neighbour.catalog_parts, neighbour.max_frame, heartbeat_interval,
+                        neighbour.certificate.claims.is_ephemeral,
+                        is_confined(neighbour.certificate.claims), neighbour.catalog_patches});
     record({Event::link_up, neighbour.machine, {}});
     records_.exchange().compare(neighbour);
 }
@@ -426,6 +426,13 @@ std::optional<std::string> Router::next_hop_to_namesake(const envelope::Hello& h
         return std::nullopt;
     }
     return neighbours().find(known->routes.front().link)->machine;
+}
+
+bool Router::is_in_mesh(const envelope::Hello& hello) const {
+    const auto known = gossip_.find(hello.machine_id, gossip::RouteOrder::selected_first);
+    const envelope::Catalog* catalog = known ? known->catalog.get() : nullptr;
+    return catalog != nullptr &&
+           (catalog->started != 0 ? catalog->started : catalog->incarnation) == hello.incarnation;
 }
 
 bool Router::is_name_held(const envelope::Hello& hello) const {

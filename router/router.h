@@ -192,6 +192,9 @@ public:
         return peering_.dials().to(peer);
     }
     // True if the link to that machine has a connection on which no HELLO has come yet.
+    // See MovedMachines.
+    void set_seeds(std::vector<std::uint64_t> hashes) { peering_.set_seeds(std::move(hashes)); }
+    bool has_moved(const std::string& machine) const { return peering_.has_moved(machine); }
     bool awaits_hello(std::string_view peer) const {
         const std::optional<std::size_t> link = link_to(peer);
         return link && peering_.dials().dialled(*link) != 0;
@@ -236,6 +239,7 @@ public:
     std::vector<std::string> expected_names(base::Instant now) const {
         return restart_.expected_names(now);
     }
+    services::ChangedNames::Names take_unsaved_services() { return services_.take_unsaved(); }
     void expect(const std::vector<std::string>& names, base::Instant now) {
         restart_.expect(names, now);
     }
@@ -396,6 +400,7 @@ private:
     void on_link_down(Neighbour neighbour, const std::string& code, bool by_deployment) override;
     std::optional<std::string> next_hop_to_namesake(const envelope::Hello& hello) const override;
     bool is_name_held(const envelope::Hello& hello) const override;
+    bool is_in_mesh(const envelope::Hello& hello) const override;
 
     void excuse_silence();
     void on_envelope(Connection& connection, const envelope::Frame& frame);
@@ -424,7 +429,7 @@ private:
     void check_drains();
     void record_services();
     void announce_services();
-    std::vector<envelope::CatalogService> own_catalog() const;
+    envelope::CatalogEntries own_catalog(const envelope::CatalogEntries& present);
     void services_commanded();
     base::Result<base::Bytes> respond(const ControlRequest& request) override;
     base::Result<void> revoke(std::string_view encoded) override;

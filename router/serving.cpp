@@ -69,11 +69,14 @@ void Router::record_services() {
 // Tells gossip if the services have changed. It asks for the catalog when it needs it.
 void Router::announce_services() {
     if (services_.take_new_version()) {
-        gossip_.set_services([this] { return own_catalog(); }, now_);
+        gossip_.set_services([this](const auto& present) { return own_catalog(present); }, now_);
     }
 }
 
-std::vector<envelope::CatalogService> Router::own_catalog() const {
+envelope::CatalogEntries Router::own_catalog(const envelope::CatalogEntries& present) {
+    if (!is_stopping()) {
+        return services_.updated_catalog(present);
+    }
     std::vector<envelope::CatalogService> services = services_.catalog();
     restart_.mark_stopping(services);
     return services;

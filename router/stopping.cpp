@@ -10,7 +10,7 @@ void Router::announce_stop(base::Instant now) {
     forwarder_.on_table_changed(now);
     stream_ends_.send_callers_back();
     direct_paths_.announce_stop();
-    gossip_.set_services([this] { return own_catalog(); }, now);
+    gossip_.set_services([this](const auto& present) { return own_catalog(present); }, now);
     gossip_.set_stopping(now);
 }
 

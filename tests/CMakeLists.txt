@@ -133,6 +133,7 @@ function(jetway_broken_test files rule define)
 endfunction()
 
 jetway_broken_test(gossip/*.cpp feasibility JETWAY_WITHOUT_FEASIBILITY)
+jetway_broken_test(gossip/*.cpp patched_removals JETWAY_WITHOUT_PATCHED_REMOVALS)
 jetway_broken_test(gossip/*.cpp retractions JETWAY_WITHOUT_RETRACTIONS)
 jetway_broken_test(gossip/*.cpp last_paths JETWAY_WITHOUT_LAST_PATHS)
 jetway_broken_test(router/streams/*.cpp stream_timeouts JETWAY_WITHOUT_STREAM_TIMEOUTS)

@@ -171,6 +171,13 @@ private:
                         "at one end, or let ICMP \"packet too big\" through",
                     at("neighbours", router.machine));
             }
+            if (joined_at(row, "penaltyFor").ends_with("flapping")) {
+                add(Severity::warning, router.machine,
+                    "the link to " + peer +
+                        " fails again and again, so traffic avoids it for some minutes if it can: "
+                        "check the network between the two",
+                    at("neighbours", router.machine));
+            }
             if (text_at(row, "streams") == "none") {
                 add(Severity::warning, router.machine,
                     "the router of " + peer +

@@ -52,7 +52,8 @@ std::string progress_text(const Json& answer, bool has_ages) {
 }
 
 // What a stop of the drained router would still break.
-std::vector<std::string> warnings_of(const Json& answer, const std::string& machine) {
+std::vector<std::string> warnings_of(const Json& answer, const std::string& machine,
+                                     bool has_late_topics) {
     constexpr std::size_t groups_shown = 5;
     std::vector<std::string> warnings;
     const Json& groups = list_at(answer, "separated");
@@ -82,7 +83,8 @@ std::vector<std::string> warnings_of(const Json& answer, const std::string& mach
         warnings.push_back("the router of " + machine + " keeps " + format_plural(jobs, "job") +
                            " for a worker or a receiver, which only a quick restart would keep");
     }
-    if (const std::uint64_t unsent = number_at(answer, "unsentTopicMessages"); unsent > 0) {
+    if (const std::uint64_t unsent = number_at(answer, "unsentTopicMessages");
+        unsent > 0 && has_late_topics) {
         warnings.push_back("subscribers still wait for " +
                            format_plural(unsent, "published message") + " of " + machine +
                            ", which a stop would lose: see `jetway topics`");
@@ -165,9 +167,10 @@ public:
         }
         const bool has_no_work = is_drained(*answer, options_.service);
         if (options_.undo || (has_no_work && !awaits_topics(*answer, host.now()))) {
-            const std::vector<std::string> warnings = options_.undo || !options_.service.empty()
-                                                          ? std::vector<std::string>()
-                                                          : warnings_of(*answer, machine);
+            const std::vector<std::string> warnings =
+                options_.undo || !options_.service.empty()
+                    ? std::vector<std::string>()
+                    : warnings_of(*answer, machine, has_late_topics(*answer, host.now()));
             for (const std::string& warning : warnings) {
                 host.print_progress(printable("warning: " + warning));
             }
@@ -201,9 +204,13 @@ private:
     std::string name() const { return options_.undo ? "undrain" : "drain"; }
 
     // Programs go on publishing, so only the messages from before the command are waited for.
-    bool awaits_topics(const Json& answer, base::Instant now) const {
+    bool has_late_topics(const Json& answer, base::Instant now) const {
         const std::chrono::milliseconds age(number_at(answer, "oldestTopicMessageMs"));
-        return options_.service.empty() && now < deadline_ && age > now - began_;
+        return age > now - began_ || !answer.contains("oldestTopicMessageMs");
+    }
+    bool awaits_topics(const Json& answer, base::Instant now) const {
+        return options_.service.empty() && now < deadline_ &&
+               answer.contains("oldestTopicMessageMs") && has_late_topics(answer, now);
     }
 
     void ask(Host& host, Json args) {

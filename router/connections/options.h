@@ -38,6 +38,8 @@ struct ConfiguredLink {
     bool is_cost_fixed = false;        // the file gives the cost, so the link gets no penalty
     bool is_watched =
         false;  // nobody can dial this machine, so it must notice the link's loss soon
+    // Discovery has chosen it, and neither a seed nor etcd names its address.
+    bool is_remembered = false;
 
     friend bool operator==(const ConfiguredLink&, const ConfiguredLink&) = default;
 };

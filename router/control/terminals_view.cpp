@@ -100,6 +100,9 @@ Json penalty_reasons(const Neighbour& neighbour) {
     if (neighbour.penalty > 0 && neighbour.quality.loss_penalty() > 0) {
         reasons.push_back("loss");
     }
+    if (neighbour.penalty > 0 && neighbour.is_flapping) {
+        reasons.push_back("flapping");
+    }
     return reasons;
 }
 

@@ -143,6 +143,13 @@ void Contacts::forget_old(const MeshView& mesh, base::Instant now) {
                   [now](const auto& one) { return now - one.second.until >= rare_probe_interval; });
 }
 
+bool Contacts::is_named(const std::string& address) const {
+    return std::ranges::count(listed_, address, &KnownMachine::address) > 0 ||
+           std::ranges::any_of(contacts_, [&](const Contact& one) {
+               return one.is_seed && one.machine.address == address;
+           });
+}
+
 bool Contacts::has_rendezvous(const MeshView& mesh) const {
     return !listed_.empty() ||
            std::any_of(contacts_.begin(), contacts_.end(), [&](const auto& one) {

@@ -57,6 +57,8 @@ public:
 
     // The other seeds that have answered once and that the mesh reaches, sorted by name.
     std::vector<KnownMachine> reachable_seeds(const MeshView& mesh) const;
+    // True if that address is a seed's, or etcd lists it.
+    bool is_named(const std::string& address) const;
     // True if a missing machine can come back through a seed that the mesh reaches, or through etcd.
     bool has_rendezvous(const MeshView& mesh) const;
 

@@ -190,6 +190,9 @@ void Membership::follow_dialable(const router::Router& router,
     const router::MeshRecords& records = router.records();
     const bool has_seed = contacts_.has_rendezvous(mesh_);
     const auto has_left = [&](const std::string& machine) {
+        if (router.has_moved(machine) && !mesh_.reachable.contains(machine)) {
+            return true;
+        }
         // Without a roster, a name that gets a new certificate comes back through a seed.
         return records.keeps_members()
                    ? !records.roster().has(machine)
@@ -356,8 +359,10 @@ std::vector<router::ConfiguredLink> Membership::all_links(
     std::vector<router::ConfiguredLink> fixed) const {
     for (const KnownMachine& machine : links_) {
         if (!leads_to(fixed, machine.name)) {
-            fixed.push_back(
-                {.name = "to-" + machine.name, .peer = machine.name, .address = machine.address});
+            fixed.push_back({.name = "to-" + machine.name,
+                             .peer = machine.name,
+                             .address = machine.address,
+                             .is_remembered = !contacts_.is_named(machine.address)});
         }
     }
     for (router::ConfiguredLink& link : fixed) {

@@ -93,8 +93,12 @@ void History::set_services(std::string_view machine, State& state,
     if (changed.empty()) {
         return;
     }
-    Services old = std::exchange(state.services, {});
-    state.services.reserve(old.size() + changed.size());
+    // A few names are changed in place, and many are merged into a new list.
+    const bool are_few = changed.size() <= 16 || changed.front().service == changed.back().service;
+    Services old = are_few ? Services() : std::exchange(state.services, {});
+    if (!are_few) {
+        state.services.reserve(old.size() + changed.size());
+    }
     auto same = old.begin();
     for (auto entry = changed.begin(); entry != changed.end();) {
         const std::string_view service = entry->service;
@@ -104,6 +108,10 @@ void History::set_services(std::string_view machine, State& state,
             if (entry->now != nullptr) {
                 is = sum(is, entry->now->health);
             }
+        }
+        if (are_few) {
+            note_service(machine, service, is, cause, now);
+            continue;
         }
         while (same != old.end() && same->first.text() < service) {
             state.services.push_back(std::move(*same++));
@@ -120,7 +128,9 @@ void History::set_services(std::string_view machine, State& state,
         }
     }
     std::move(same, old.end(), std::back_inserter(state.services));
-    state.services.shrink_to_fit();
+    if (state.services.capacity() > 2 * state.services.size()) {
+        state.services.shrink_to_fit();
+    }
 }
 
 void History::note_service(std::string_view machine, std::string_view service,

@@ -66,14 +66,14 @@ bool confined_may_send(envelope::Kind kind) {
 std::string confine_catalog(envelope::Catalog& catalog, const envelope::Limits& limits,
                             bool is_proved) {
     std::string why;
-    for (envelope::CatalogService& entry : catalog.services) {
+    const auto clear_policy = [&](envelope::CatalogService& entry) {
         if (!entry.policy.empty() && is_enforced(ConfinementCheck::policies)) {
             why = envelope::beyond_limits(catalog.machine_id, limits, "set the policy of",
                                           entry.service.name);
             entry.policy.clear();
             entry.policy_revision = 0;
         }
-    }
+    };
     const auto is_refused = [&](const envelope::CatalogService& entry) {
         const bool is_beyond =
             !limits.may_offer(entry.service.name) && is_enforced(ConfinementCheck::services);
@@ -82,8 +82,12 @@ std::string confine_catalog(envelope::Catalog& catalog, const envelope::Limits& 
         }
         return is_beyond;
     };
-    std::erase_if(catalog.services, is_refused);
-    std::erase_if(catalog.topics, is_refused);
+    for (envelope::CatalogEntries* list : {&catalog.services, &catalog.topics}) {
+        list->edit([&](std::vector<envelope::CatalogService>& entries) {
+            std::ranges::for_each(entries, clear_policy);
+            std::erase_if(entries, is_refused);
+        });
+    }
     if (is_enforced(ConfinementCheck::addresses)) {
         catalog.addresses.clear();
     }
@@ -92,8 +96,7 @@ std::string confine_catalog(envelope::Catalog& catalog, const envelope::Limits& 
     }
     catalog.filters = false;
     catalog.confined = true;
-    catalog.raw =
-        envelope::make_catalog_raw(catalog);  // without the keys that only other releases read
+    catalog.pack();  // without the keys that only other releases read
     return why;
 }
 

@@ -221,6 +221,7 @@ void Peering::review(Neighbour& neighbour, base::Instant now) {
     }
 
     const bool is_suspect = judge_suspect(neighbour, now);
+    follow_flaps(neighbour, is_suspect, now);
     const std::uint16_t penalty = penalty_of(neighbour);
     if (is_suspect == neighbour.is_suspect && penalty == neighbour.penalty) {
         return;
@@ -267,17 +268,33 @@ bool Peering::judge_suspect(Neighbour& neighbour, base::Instant now) {
     return is_suspect;
 }
 
+void Peering::follow_flaps(Neighbour& neighbour, bool is_suspect, base::Instant now) {
+    if (is_suspect && !neighbour.is_suspect) {
+        flaps_.on_failed(neighbour.machine, neighbour.incarnation, now);
+    } else if (!is_suspect && neighbour.is_suspect) {
+        flaps_.on_sound(neighbour.machine, neighbour.incarnation, now);
+    }
+    const base::Instant avoided_until = flaps_.avoided_until(neighbour.machine);
+    neighbour.is_flapping = now < avoided_until;
+    if (neighbour.is_flapping) {
+        neighbour.review_at = std::min(neighbour.review_at, avoided_until);
+        to_review_.insert(neighbour.id);
+    }
+}
+
 std::uint16_t Peering::penalty_of(const Neighbour& neighbour) const {
     if (neighbour.mtu.has_failed()) {
         return MtuCheck::penalty;
     }
-    if (neighbour.quality.penalty() == 0 || !of_.options.gossip.link_quality) {
+    const auto penalty = static_cast<std::uint16_t>(neighbour.quality.penalty() +
+                                                    (neighbour.is_flapping ? Flaps::penalty : 0));
+    if (penalty == 0 || !of_.options.gossip.link_quality) {
         return 0;
     }
     const std::optional<std::size_t> link = dials_.to(neighbour.machine);
     const bool is_fixed =
         link && (dials_.configured()[*link].is_cost_fixed || dials_.configured()[*link].cost != 1);
-    return is_fixed ? std::uint16_t{0} : neighbour.quality.penalty();
+    return is_fixed ? std::uint16_t{0} : penalty;
 }
 
 }  // namespace jetway::router

@@ -41,6 +41,7 @@ struct Neighbour {
     bool dialled_by_us = false;      // we dialled the link, and are the first to redial it
     std::uint32_t max_frame = 0;     // the longest frame that the peer accepts; 0 if unknown
     bool catalog_parts = false;      // it understands long catalogs in parts
+    bool catalog_patches = false;
     bool streams = false;            // it carries byte streams
     TerminalId terminal = 0;         // the connection that carries it; 0 while suspended
     TerminalId stream_terminal = 0;  // the second connection, for byte streams; 0 if there is none
@@ -90,6 +91,7 @@ struct Neighbour {
     int unanswered_resumes = 0;       // our attempts to resume it since its last PONG
     base::Instant keepalive_due = base::never;  // if the link is watched: when to ask the kernel
     std::uint16_t penalty = 0;  // 0 if `quality` doesn't apply
+    bool is_flapping = false;   // then `penalty` includes that of Flaps
 
     // The flags of a protected frame. A tunnel needs no flag `is_protected`.
     std::uint8_t protection(bool is_returnable) const {

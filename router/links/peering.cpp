@@ -61,6 +61,7 @@ envelope::Hello our_hello(const Options& options) {
     hello.incarnation = options.incarnation;
     hello.max_frame = options.terminal.max_frame;
     hello.catalog_parts = true;
+    hello.catalog_patches = options.gossip.knows_patches;
     hello.streams = true;
     hello.pieces = true;
     hello.idle_pings = true;
@@ -117,6 +118,7 @@ TerminalId Peering::on_dialled(std::size_t link, Arrival arrival, base::Instant 
     connection->terminal.set_keepalive(nat_keepalive);
     envelope::Hello hello = our_hello(of_.options);
     hello.dialled_for = configured.peer;
+    hello.seeds = seeds_;
     hello.dial_port = connection->arrival.dial_port;
     hello.own_frames = connection->arrival.encrypted;
     const TerminalId older = dials_.dialled(link);
@@ -258,6 +260,12 @@ void Peering::on_hello(Connection& connection, const envelope::Hello& hello, bas
         refuse(connection, "bad-hello", "HELLO must be answered with the same `carries`");
         return;
     }
+    if (ours != nullptr && dials_.configured()[ours->link].is_remembered &&
+        !connection.arrival.encrypted && !listener_.is_in_mesh(hello) && moved_.judge(hello)) {
+        refuse(connection, "forbidden",
+               peer + " has restarted with other seeds, so it belongs to another mesh now");
+        return;
+    }
     if (hello.for_streams) {
         accept_for_streams(connection, hello, now);
         return;
@@ -349,6 +357,7 @@ void Peering::welcome(Neighbour& neighbour, Connection& connection, const envelo
     if (!connection.terminal.dialled()) {
         envelope::Hello ours = our_hello(of_.options);
         ours.for_streams = hello.for_streams;
+        ours.seeds = seeds_;
         ours.dial_port = connection.arrival.dial_port;
         ours.own_frames = connection.arrival.encrypted;
         ours.session = neighbour.session.id();
@@ -371,6 +380,9 @@ void Peering::accept(Connection& connection, const envelope::Hello& hello, base:
     neighbour.dialled_by_us = connection.terminal.dialled();
     neighbour.max_frame = hello.max_frame;
     neighbour.catalog_parts = hello.catalog_parts;
+    neighbour.catalog_patches = hello.catalog_patches;
+    moved_.on_linked(hello);
+    flaps_.on_sound(neighbour.machine, neighbour.incarnation, now);
     neighbour.streams = hello.streams;
     neighbour.takes_records = hello.records;
     welcome(neighbour, connection, hello, now);
@@ -383,6 +395,9 @@ void Peering::accept(Connection& connection, const envelope::Hello& hello, base:
             {"terminal", neighbour.name},
             {"address", connection.terminal.peer_address()},
             {"dialled", connection.terminal.dialled() ? "here" : "there"}});
+    if (now < flaps_.avoided_until(neighbour.machine)) {
+        review(neighbour, now);
+    }
 }
 
 // The session of a new link. The router that was dialled makes it: the one that the dialler offers

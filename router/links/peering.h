@@ -30,6 +30,8 @@
 #include "router/connections/options.h"
 #include "router/links/connection_limits.h"
 #include "router/links/dial_schedule.h"
+#include "router/links/flaps.h"
+#include "router/links/moved_machines.h"
 #include "router/links/neighbour.h"
 #include "router/links/revocations.h"
 #include "router/links/traffic.h"
@@ -71,6 +73,8 @@ public:
         }
         // True if another router with that name is reachable, or is expected back from a restart.
         virtual bool is_name_held(const envelope::Hello&) const { return false; }
+        // True if gossip has the catalog of this very router.
+        virtual bool is_in_mesh(const envelope::Hello&) const { return false; }
     };
 
     // The parts of the router that Peering uses. They must outlive it.
@@ -180,6 +184,9 @@ public:
     bool dialled(const Connection& connection) const {
         return dialled_.contains(connection.terminal.id());
     }
+    // For the HELLOs: see MovedMachines.
+    void set_seeds(std::vector<std::uint64_t> hashes) { seeds_ = std::move(hashes); }
+    bool has_moved(const std::string& machine) const { return moved_.has_moved(machine); }
     NeighbourTable& neighbours() { return neighbours_; }
     const NeighbourTable& neighbours() const { return neighbours_; }
     const DialSchedule& dials() const { return dials_; }
@@ -244,6 +251,7 @@ private:
     void watch(Neighbour& neighbour, base::Instant now);
     void hurry(Connection& connection, base::Instant now);
     bool judge_suspect(Neighbour& neighbour, base::Instant now);
+    void follow_flaps(Neighbour& neighbour, bool is_suspect, base::Instant now);
     std::uint16_t penalty_of(const Neighbour& neighbour) const;
     // contests.cpp
     std::optional<std::string> why_name_is_taken(const envelope::Hello& hello) const;
@@ -268,6 +276,9 @@ private:
     Listener& listener_;
     DialSchedule dials_;
     NeighbourTable neighbours_;
+    Flaps flaps_;
+    MovedMachines moved_;
+    std::vector<std::uint64_t> seeds_;
     std::map<TerminalId, Dialled> dialled_;
     std::vector<Contest> contests_;
     std::set<std::pair<std::uint64_t, std::string>> refused_clones_;  // incarnation and name

@@ -95,6 +95,18 @@ std::vector<envelope::CatalogService> LocalServices::catalog() const {
     return all;
 }
 
+envelope::CatalogEntries LocalServices::updated_catalog(const envelope::CatalogEntries& last) {
+    const ChangedNames::Names names = unannounced_.take();
+    if (!names) {
+        return catalog();
+    }
+    envelope::CatalogEntries::ByName changes;
+    for (const std::string& name : *names) {
+        append_entries(changes[name], name, true);
+    }
+    return last.with(changes);
+}
+
 std::vector<envelope::CatalogService> LocalServices::entries(std::string_view service) const {
     std::vector<envelope::CatalogService> entries;
     append_entries(entries, service, false);
@@ -111,6 +123,7 @@ void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
     if (const auto attached = attachments_.instances().find(service);
         attached != attachments_.instances().end()) {
         const Drains::Drain* drain = drains_.of(service);
+        to.reserve(first == 0 ? attached->second.size() : 0);
         const bool draining = drain != nullptr && (is_for_others || !drain->serves_locally);
         for (const Instance& instance : attached->second) {
             const envelope::Health health = draining           ? envelope::Health::draining
@@ -230,6 +243,8 @@ std::optional<ServiceState> LocalServices::state_of(std::string_view service) co
 void LocalServices::entries_changed(std::string_view service) {
     ++version_;
     changed_entries_.emplace(service);
+    unannounced_.add(service);
+    unsaved_.add(service);
 }
 
 void LocalServices::changed(const std::string& service, Cause cause, ClientId client) {
@@ -285,6 +300,7 @@ void LocalServices::deploy(
         before.shared_policies != deployment_.shared_policies) {
         ++policy_rules_version_;
         ++version_;
+        unannounced_.add_all();
         for (const std::string& name : names()) {
             entries_changed(name);
         }

@@ -25,6 +25,7 @@
 #include "base/time.h"
 #include "envelope/announce.h"
 #include "router/services/attachments.h"
+#include "router/services/changed_names.h"
 #include "router/services/decisions.h"
 #include "router/services/deployment.h"
 #include "router/services/drains.h"
@@ -179,6 +180,8 @@ public:
     // The present state. The catalog is sorted by name. entries() returns its entries of one
     // service: first the attached instances, in the order of attachments().
     std::vector<envelope::CatalogService> catalog() const;
+    // The same, made from the result of the last call and the changes since then.
+    envelope::CatalogEntries updated_catalog(const envelope::CatalogEntries& last);
     std::vector<envelope::CatalogService> entries(std::string_view service) const;
     std::vector<std::string> names() const;  // of services with an instance
     bool has(std::string_view service) const;
@@ -197,6 +200,8 @@ public:
     bool take_new_version() { return std::exchange(taken_version_, version_) != version_; }
     // The services whose entries may have changed since the last call.
     std::set<std::string> take_changed_entries() { return std::exchange(changed_entries_, {}); }
+    // The same for the file that the next router reads.
+    ChangedNames::Names take_unsaved() { return unsaved_.take(); }
     // The changes since the last call.
     ServiceChanges take_changes() { return std::exchange(changes_, {}); }
 
@@ -253,6 +258,8 @@ private:
     std::uint64_t policy_rules_version_ = 0;
     std::uint64_t taken_version_ = 0;
     std::set<std::string> changed_entries_;
+    ChangedNames unannounced_;
+    ChangedNames unsaved_;
     ServiceChanges changes_;
 };
 

@@ -1,5 +1,5 @@
-// Finds the services whose entries differ between two catalogs of one machine. So a new catalog
-// costs little more than reading it, no matter how many services it lists.
+// Finds the names whose entries differ between two catalogs of one machine. For sorted catalogs, that
+// costs as much as the change, no matter how many names they list.
 #pragma once
 
 #include <string_view>
@@ -14,9 +14,11 @@ struct ChangedEntry {
     const envelope::CatalogService* now = nullptr;  // nullptr if the service is gone
 };
 
-// For each service that differs, returns all entries that it has in `after`, in their order there.
-// The result is sorted by name, and valid as long as both catalogs. Each of them may be nullptr,
-// which means that it lists nothing. It is fastest if both are sorted by name.
+// For each name that differs, returns all entries that it has in `after`, in their order there.
+// The result is sorted by name, and valid as long as both lists.
+std::vector<ChangedEntry> changed_entries(const envelope::CatalogEntries& before,
+                                          const envelope::CatalogEntries& after);
+// The same for the services of two catalogs. A null one lists nothing.
 std::vector<ChangedEntry> changed_entries(const envelope::Catalog* before,
                                           const envelope::Catalog* after);
 

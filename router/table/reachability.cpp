@@ -169,9 +169,11 @@ void Reachability::note_return(const std::string& name, Machine& known,
             note(service);
         }
     }
-    for (std::size_t i = 0; has_crashed && i < known.catalog->services.size(); ++i) {
-        if (const envelope::CatalogService& entry = known.catalog->services[i];
-            entry.health != envelope::Health::detached) {
+    if (!has_crashed) {
+        return;
+    }
+    for (const envelope::CatalogService& entry : known.catalog->services) {
+        if (entry.health != envelope::Health::detached) {
             note(entry.service.name);
             for (const std::string& capability : entry.service.capabilities) {
                 note("?" + capability);

@@ -231,14 +231,14 @@ bool RouteTable::keep_expected(const std::string& name, base::Instant until) {
         return false;
     }
     envelope::Catalog servers = *known->catalog;
-    std::erase_if(servers.services, [](const CatalogService& entry) {
+    servers.services.erase_if([](const CatalogService& entry) {
         const auto address = envelope::parse_instance_address(entry.address);
         return !address || address->speaks_ninep();
     });
     if (servers.services.empty()) {
         return false;
     }
-    servers.raw = envelope::make_catalog_raw(servers);
+    servers.pack();
     const auto catalog = std::make_shared<const envelope::Catalog>(std::move(servers));
     const std::vector<gossip::LearnedRoute> no_routes;
     set_machine(name, gossip::Gossip::MachineView{name, no_routes, nullptr, catalog, false});

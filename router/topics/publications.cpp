@@ -28,14 +28,14 @@ public:
     OwnFlow(Publications& all, Name& name, const std::string& filter, bool is_latest)
         : Flow({all.context_.options.machine, filter, is_latest}, name.store),
           all_(all),
-          name_(name),
-          place_(name.flows.emplace(prefix_of(filter), this)) {
+          name_(name) {
+        name.flows.at(filter).push_back(this);
         incarnation = all.context_.options.incarnation;
         predecessor = all.predecessor_;
         horizon = all.serial_;
     }
     ~OwnFlow() override {
-        name_.flows.erase(place_);
+        name_.flows.erase(interest.filter, this);
         if (name_.flows.empty() && !name_.catalog_entry) {
             all_.names_.erase(all_.names_.find(name_of(interest.filter)));
         }
@@ -45,7 +45,6 @@ public:
 private:
     Publications& all_;
     Name& name_;
-    FlowsByPrefix::iterator place_;
 };
 
 Publications::Publications(Context& context)
@@ -56,9 +55,9 @@ Publications::Publications(Context& context)
 
 std::shared_ptr<Flow> Publications::flow(const std::string& filter, bool is_latest) {
     Name& name = names_[std::string(name_of(filter))];
-    for (auto [at, end] = name.flows.equal_range(prefix_of(filter)); at != end; ++at) {
-        if (at->second->interest.filter == filter && at->second->interest.is_latest == is_latest) {
-            return {at->second->shared_from_this(), at->second};
+    for (OwnFlow* one : name.flows.at(filter)) {
+        if (one->interest.filter == filter && one->interest.is_latest == is_latest) {
+            return {one->shared_from_this(), one};
         }
     }
     return std::make_shared<OwnFlow>(*this, name, filter, is_latest);
@@ -66,17 +65,14 @@ std::shared_ptr<Flow> Publications::flow(const std::string& filter, bool is_late
 
 template <typename Visit>
 void Publications::for_each_match(Name& name, std::string_view topic, const Visit& visit) {
-    for (std::size_t size = 0; size != std::string_view::npos && !name.flows.empty();) {
-        size = topic.find('/', size + 1);
-        for (auto [at, end] = name.flows.equal_range(topic.substr(0, size)); at != end; ++at) {
-            if (Flow& flow = *at->second; matches(flow.interest.filter, topic)) {
-                if (flow.interest.is_latest) {
-                    context_.wake(flow);
-                }
-                visit(flow);
+    name.flows.for_each_candidate(topic, [&](Flow* flow) {
+        if (matches(flow->interest.filter, topic)) {
+            if (flow->interest.is_latest) {
+                context_.wake(*flow);
             }
+            visit(*flow);
         }
-    }
+    });
 }
 
 Refused Publications::why_forbidden(const Connection& client, std::string_view name) const {
@@ -115,7 +111,7 @@ base::Result<Publications::Name*> Publications::admit(const Connection& client,
         added.catalog_entry = std::move(entry);
         added.store->began_at = context_.now;
         added.store->inherited_serial = inherited_.serial;
-        has_new_names_ = true;
+        changed_names_.emplace_back(name);
     }
     Name& admitted = names_.find(name)->second;
     admitted.publishers[publisher.number] = base::never;
@@ -158,11 +154,13 @@ void Publications::note_loss(Publisher& publisher) {
 void Publications::number_from(Connection& client, std::uint64_t number, bool is_repeated) {
     Publisher& publisher = publisher_of(client, true);
     std::uint64_t& taken = publisher.session->taken;
-    publisher.skips_repeats = is_repeated && !publisher.is_known;
+    // A client that keeps its number has been known without a break, so its repeats have never come.
+    const bool is_continued = static_cast<TerminalId>(client.client_number) != client.terminal.id();
+    publisher.skips_repeats = is_repeated && !publisher.is_known && !is_continued;
     // A young router has forgotten no session, and subscribers know that its predecessor was killed.
     const bool may_have_forgotten = began_at_ + PublisherSessions::kept_for <= context_.now;
     if (number > taken + 1 || publisher.skips_repeats) {
-        if (publisher.is_known || may_have_forgotten) {
+        if (publisher.is_known || is_continued || may_have_forgotten || number == 1) {
             note_loss(publisher);
         }
         taken = number - 1;
@@ -249,10 +247,17 @@ base::Result<void> Publications::add(Name& name, const Publisher& publisher, std
     }
     if (data.empty() && publisher.next != 0) {
         inherited_.counts.erase(std::string(topic));
+        ended_.add(topic);
         if (known != nullptr) {
             end_values(name, {name.store->values.take(*known)});
         }
         return {};
+    }
+    if (known == nullptr && !ended_.empty()) {
+        if (is_restored && ended_.has(topic)) {
+            return {};
+        }
+        ended_.erase(topic);
     }
     if (is_restored && known != nullptr) {
         Stamp& before = known->message->stamp;
@@ -362,7 +367,7 @@ void Publications::review() {
         name.store->log.trim(is_withdrawn ? 0 : SIZE_MAX, context_.now);
         const bool has_ended = name.publishers.empty() && name.store->log.entries().empty();
         if (has_ended && std::exchange(name.catalog_entry, nullptr)) {
-            has_new_names_ = true;
+            changed_names_.push_back(at->first);
         }
         at = has_ended && name.flows.empty() ? names_.erase(at) : std::next(at);
     }
@@ -394,12 +399,14 @@ Handover Publications::hand_over() const {
             }
         }
     }
+    ended_.save(handover);
     sessions_.save(handover);
     return handover;
 }
 
 void Publications::take_over(Handover handover, std::uint64_t predecessor) {
     if (handover.serial >= lasting_serial_min) {
+        ended_.take_from(handover);
         sessions_.restore(handover, context_.now);
         serial_ = handover.serial;
         predecessor_ = predecessor;
@@ -420,19 +427,6 @@ void Publications::remove_evicted() {
 bool Publications::is_published(std::string_view name) const {
     const auto found = names_.find(name);
     return found != names_.end() && found->second.catalog_entry;
-}
-
-std::optional<std::vector<std::string>> Publications::take_new_names() {
-    if (!std::exchange(has_new_names_, false)) {
-        return std::nullopt;
-    }
-    std::vector<std::string> all;
-    for (const auto& [text, name] : names_) {
-        if (name.catalog_entry) {
-            all.push_back(text);
-        }
-    }
-    return all;
 }
 
 void Publications::report(Report& to) const {

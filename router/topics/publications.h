@@ -3,6 +3,8 @@
 #pragma once
 
 #include "envelope/cursor.h"
+#include "router/topics/ended_topics.h"
+#include "router/topics/filter_tree.h"
 #include "router/topics/flow.h"
 #include "router/topics/publisher_sessions.h"
 
@@ -20,8 +22,8 @@ public:
     std::shared_ptr<Flow> flow(const std::string& filter, bool is_latest);
 
     bool is_published(std::string_view name) const;
-    // The published names, if they have changed since the last call.
-    std::optional<std::vector<std::string>> take_new_names();
+    // The names for which is_published() may have changed since the last call.
+    std::vector<std::string> take_changed_names() { return std::exchange(changed_names_, {}); }
     void apply_rules();
     void review();
     void mark_watched();
@@ -35,12 +37,11 @@ public:
 
 private:
     class OwnFlow;
-    using FlowsByPrefix = std::multimap<std::string, OwnFlow*, std::less<>>;
     struct Name {
         std::shared_ptr<Store> store = std::make_shared<Store>();
         // When the values of each publisher are gone: never, while it is connected.
         std::map<std::uint64_t, base::Instant> publishers;
-        FlowsByPrefix flows;
+        FilterTree<OwnFlow*> flows;
         Quota::Lease catalog_entry;
         std::uint64_t messages = 0;
         std::uint64_t bytes = 0;
@@ -81,12 +82,13 @@ private:
     std::map<std::string, Name, std::less<>> names_;
     std::map<TerminalId, Publisher> publishers_;
     PublisherSessions sessions_;
+    EndedTopics ended_;
     Handover inherited_;  // each count waits here for its topic's next message
     std::uint64_t predecessor_ = 0;
     base::Instant began_at_;
     std::uint64_t serial_;
     std::uint64_t publisher_count_ = 0;
-    bool has_new_names_ = false;
+    std::vector<std::string> changed_names_;
 };
 
 }  // namespace jetway::router::topics

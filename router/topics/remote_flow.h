@@ -39,7 +39,14 @@ private:
 
     Context& context_;
     FeedInlets& inlets_;
-    std::map<std::string, std::set<std::string>> names_;  // by machine
+    struct Known {
+        envelope::CatalogEntries names;
+        // Its link and cost, and its catalog's incarnation and `stopping`.
+        std::tuple<gossip::LinkId, std::uint16_t, std::uint64_t, bool> way;
+    };
+    void wake_flows(const std::string& machine, std::string_view name);
+
+    std::map<std::string, Known> known_;  // the machines that publish
     Listings listings_;
     Listings new_listings_;
     Flows flows_;

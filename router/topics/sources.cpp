@@ -1,3 +1,4 @@
+#include "router/table/catalog_changes.h"
 #include "router/topics/filter.h"
 #include "router/topics/remote_flow.h"
 
@@ -18,23 +19,38 @@ void Sources::on_machine_changed(const std::string& machine, const envelope::Cat
     if (machine == context_.options.machine) {
         return;
     }
-    const auto before = names_.extract(machine);
-    if (before) {
-        for (const std::string& name : before.mapped()) {
-            listings_.erase({name, machine});
-        }
+    Known now;
+    if (catalog != nullptr) {
+        const gossip::LearnedRoute* route = context_.gossip.selected(machine);
+        now = {catalog->topics,
+               {route != nullptr ? route->link : 0,
+                route != nullptr ? route->cost : envelope::infinity, catalog->incarnation,
+                catalog->stopping}};
     }
-    for (std::size_t i = 0; catalog != nullptr && i < catalog->topics.size(); ++i) {
-        const std::string& name = catalog->topics[i].service.name;
-        names_[machine].insert(name);
-        listings_.emplace(name, machine);
-        if (!before || !before.mapped().contains(name)) {
-            new_listings_.emplace(name, machine);
+    Known& known = known_[machine];
+    for (const ChangedEntry& entry : changed_entries(known.names, now.names)) {
+        if (entry.now == nullptr) {
+            listings_.erase({std::string(entry.service), machine});
+        } else if (listings_.emplace(entry.service, machine).second) {
+            new_listings_.emplace(entry.service, machine);
             context_.schedule.has_news = true;
         }
+        wake_flows(machine, entry.service);
     }
-    for (auto at = flows_.lower_bound({machine, {}});
-         at != flows_.end() && at->first.source == machine; ++at) {
+    if (known.way != now.way || now.names.empty()) {
+        wake_flows(machine, {});
+    }
+    known = std::move(now);
+    if (known.names.empty()) {
+        known_.erase(machine);
+    }
+}
+
+// An empty name stands for all.
+void Sources::wake_flows(const std::string& machine, std::string_view name) {
+    for (auto at = flows_.lower_bound({machine, std::string(name)});
+         at != flows_.end() && at->first.source == machine && at->first.filter.starts_with(name);
+         ++at) {
         context_.wake(*at->second);
     }
 }

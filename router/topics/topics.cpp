@@ -174,8 +174,8 @@ void Topics::turn() {
         parts.free_memory();
         parts.run_tasks();
     }
-    if (auto names = parts.publications.take_new_names()) {
-        context.gossip.set_topics(std::move(*names), context.now);
+    for (const std::string& name : parts.publications.take_changed_names()) {
+        context.gossip.set_topic(name, parts.publications.is_published(name), context.now);
     }
     if (!parts.publications.empty() || !parts.sources.empty()) {
         context.review_by(context.now + topic_review_interval);

@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <filesystem>
 #include <random>
-#include <sstream>
 
 #include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/handover_file.h"
@@ -248,17 +247,9 @@ void Server::keep_services() {
     constexpr base::Duration between_looks = std::chrono::seconds(1);
     const std::uint64_t version = router_.services().version();
     if (std::exchange(kept_version_, version) != version) {
-        write_expected();
+        expected_file_->save_changes();
     }
     services_timer_.set_next_poll(between_looks);
-}
-
-void Server::write_expected() {
-    std::string names;
-    for (const std::string& name : router_.expected_names(loop_.now())) {
-        names += name + "\n";
-    }
-    expected_file_->save(std::move(names));
 }
 
 std::string Server::runtime_file(const std::string& name) const {
@@ -269,14 +260,7 @@ std::string Server::runtime_file(const std::string& name) const {
 
 // Lets envelopes wait for the destinations that the router before this one knew.
 void Server::expect_services() {
-    constexpr std::size_t longest = std::size_t{32} << 20U;
-    if (const base::Result<std::string> text =
-            io::read_regular_file(runtime_file("services"), longest)) {
-        std::istringstream lines(*text);
-        std::vector<std::string> names;
-        for (std::string name; std::getline(lines, name);) {
-            names.push_back(name);
-        }
+    if (const auto names = ExpectedFile::load(runtime_file("services")); !names.empty()) {
         router_.expect(names, loop_.now());
     }
     if (const auto taken = load_handover(runtime_file("handover"), router_, loop_.now()); !taken) {
@@ -284,10 +268,8 @@ void Server::expect_services() {
                 "can't take the clients over",
                 {{"why", taken.error().detail}}});
     }
-    const StoredFile::Options file{.failure_event = "can't save the names of services",
-                                   .durable = io::Durable::no,
-                                   .uses_thread = !options_.machine.security.issuer.empty()};
-    expected_file_.emplace(carriers_, file).set_path(runtime_file("services"));
+    expected_file_.emplace(carriers_, runtime_file("services"),
+                           !options_.machine.security.issuer.empty());
     keep_services();
 }
 
@@ -591,7 +573,7 @@ void Server::shut_down(std::function<void()> done) {
     shutdown_.emplace(
         router_, options_.machine.shutdown_grace, [this] { carriers_.turn(); }, loop_.now());
     if (!options_.socket.empty()) {
-        write_expected();
+        expected_file_->save_all();
     }
     shutdown_timer_.set(loop_.now());
 }

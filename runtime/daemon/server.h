@@ -28,6 +28,7 @@
 #include "runtime/daemon/discovery/direct_dials.h"
 #include "runtime/daemon/discovery/discovery.h"
 #include "runtime/daemon/dns/name_server.h"
+#include "runtime/daemon/expected_file.h"
 #include "runtime/daemon/heap_trimmer.h"
 #include "runtime/daemon/in_process.h"
 #include "runtime/daemon/listeners.h"
@@ -126,7 +127,6 @@ private:
     void report_validity();
     std::string runtime_file(const std::string& name) const;
     void keep_services();
-    void write_expected();
     void expect_services();
     void watch_shutdown();
     void accept(const WantedListener& at, std::unique_ptr<io::Stream> stream);
@@ -162,7 +162,7 @@ private:
     io::Timer validity_timer_;
     io::Timer shutdown_timer_;
     io::Timer services_timer_;
-    std::optional<StoredFile> expected_file_;  // only with a Unix socket
+    std::optional<ExpectedFile> expected_file_;  // only with a Unix socket
     std::uint64_t kept_version_ = 0;           // of the services, in their file
     HeapTrimmer trimmer_;
     std::optional<router::Shutdown> shutdown_;

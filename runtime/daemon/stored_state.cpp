@@ -64,6 +64,7 @@ void StoredState::configure(const config::MachineConfig& machine, const std::str
     }
     const std::string members = machine.name + ".members.json";
     const StateFolders& of_members = machine.state.empty() ? certificates : state;
+    seeds_ = seed_hashes(machine);
     if (members_.set_path(of_members.path(members))) {
         if (const std::vector<std::string> paths = of_members.existing(members); !paths.empty()) {
             restore_members(paths.front());
@@ -91,8 +92,8 @@ void StoredState::configure(const config::MachineConfig& machine, const std::str
 void StoredState::restore_members(const std::string& path) {
     std::optional<config::StoredMembers> stored =
         members_.load(path, config::parse_members, config::salvage_members);
-    if (!stored) {
-        return;
+    if (!stored || router::are_other_seeds(stored->seeds, seeds_)) {
+        return;  // the machine has moved to another mesh
     }
     // This router saw no member while it was off, so that time doesn't count as missing.
     const base::Instant now = carriers_.loop().now();
@@ -115,7 +116,9 @@ void StoredState::save_members() {
     for (const auto& [machine, address] : addresses_saved_) {
         stored.addresses.emplace_back(machine, address);
     }
-    members_.save(config::members_text(stored), stored == config::StoredMembers{});
+    const bool is_empty = stored == config::StoredMembers{};
+    stored.seeds = seeds_;
+    members_.save(config::members_text(stored), is_empty);
 }
 
 void StoredState::on_members_change() {

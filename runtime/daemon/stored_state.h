@@ -82,6 +82,7 @@ private:
     std::size_t open_commits_ = 0;
     bool has_new_members_ = false;
     std::vector<discovery::KnownMachine> addresses_saved_;
+    std::vector<std::uint64_t> seeds_;
     base::Instant members_saved_at_{};
     std::uint64_t revocations_saved_ = 0;  // their digest
     bool has_started_ = false;

@@ -43,7 +43,11 @@ std::string wrong_penalty(const World& world, HostId end, HostId other, std::uin
     const bool is_far = link.latency >= router::LinkQuality::delay_step &&
                         (link.a == end ? link.cost_at_a : link.cost_at_b) == 1 &&
                         world.host(end).options.gossip.link_quality;
-    return (penalty > 0 ? is_good : is_far)
+    const router::Neighbour* neighbour =
+        world.host(end).router->neighbours().to(world.host(other).name);
+    const bool has_flapped =
+        neighbour != nullptr && neighbour->is_flapping && penalty >= router::Flaps::penalty;
+    return (penalty > (has_flapped ? router::Flaps::penalty : 0U) ? is_good : is_far)
                ? world.host(end).name + " gives its link to " + world.host(other).name +
                      " the penalty " + std::to_string(penalty)
                : std::string();
@@ -478,6 +482,12 @@ std::string Checker::unsettled(const World& world) {
             if (options_.loops &&
                 !has_allowed_services(*world.host(id).router, *machine.catalog, *origin->catalog)) {
                 return name + " believes in a false catalog of " + std::string(machine.machine);
+            }
+            if (const router::Router& source = *world.host(found->second).router;
+                reached == 1 && !source.is_stopping() &&
+                origin->catalog->services != source.services().catalog()) {
+                return "the catalog of " + std::string(machine.machine) +
+                       " lacks a change of its services";
             }
         }
         const auto reachable = static_cast<std::size_t>(

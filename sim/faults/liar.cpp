@@ -3,6 +3,7 @@
 #include <array>
 #include <utility>
 
+#include "envelope/catalog_patch.h"
 #include "envelope/hello.h"
 
 namespace jetway::sim {
@@ -114,7 +115,17 @@ base::Bytes Liar::forgery() {
             {incarnation + 1 + random_.below(1000), 1},
         }};
         const auto& numbers = newer[random_.below(newer.size())];
-        announce.catalogs.push_back(false_catalog(machine, numbers.first, numbers.second));
+        const envelope::Catalog forged = false_catalog(machine, numbers.first, numbers.second);
+        // A patch may also miss the catalog that it promises.
+        if (const std::uint64_t form = forged.content % 3; form > 0 && true_.contains(machine)) {
+            announce.updates.push_back({machine,
+                                        forged.incarnation,
+                                        forged.revision,
+                                        forged.content + form - 1,
+                                        {envelope::make_patch(true_.at(machine), forged)}});
+        } else {
+            announce.catalogs.push_back(forged);
+        }
     }
     base::Bytes body;
     envelope::append_announce(body, announce);
@@ -127,17 +138,19 @@ envelope::Catalog Liar::false_catalog(const std::string& machine, std::uint64_t 
     catalog.machine_id = machine;
     catalog.incarnation = incarnation;
     catalog.revision = revision;
-    catalog.services.resize(random_.below(5));
-    for (std::size_t i = 0; i < catalog.services.size(); ++i) {
-        catalog.services[i].service.name = "false-" + std::to_string(i);
+    std::vector<envelope::CatalogService> services(random_.below(5));
+    for (std::size_t i = 0; i < services.size(); ++i) {
+        services[i].service.name = "false-" + std::to_string(i);
     }
-    catalog.raw = envelope::make_catalog_raw(catalog);
+    catalog.services = std::move(services);
+    catalog.pack();
     return catalog;
 }
 
 void Liar::hear(World& world, const envelope::Announce& announce) {
     envelope::Announce copy;
     for (const envelope::Catalog& catalog : announce.catalogs) {
+        true_[catalog.machine_id] = catalog;
         const std::pair numbers(catalog.incarnation, catalog.revision);
         if (std::exchange(heard_[catalog.machine_id], numbers) != numbers) {
             copy.catalogs.push_back(

@@ -41,6 +41,7 @@ private:
     envelope::Catalog false_catalog(const std::string& machine, std::uint64_t incarnation,
                                     std::uint64_t revision);
 
+    std::map<std::string, envelope::Catalog> true_;  // the last one that it has heard of each
     std::string name_;
     HostId victim_;
     std::vector<std::string> machines_;

@@ -200,7 +200,7 @@ void Servers::review() {
 
 std::set<std::string> Servers::known_at(HostId host) const {
     std::set<std::string> known;
-    const auto add = [&known](const std::vector<envelope::CatalogService>& entries) {
+    const auto add = [&known](const auto& entries) {
         for (const envelope::CatalogService& entry : entries) {
             if (entry.service.name == served && entry.health == envelope::Health::up) {
                 known.insert(entry.address);

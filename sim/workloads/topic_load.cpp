@@ -121,7 +121,7 @@ void TopicLoad::disturb(base::Instant until) {
         publish_burst(publisher);
         world_.reset(publisher.client);
         publish_burst(publisher);
-    } else {
+    } else if (publisher.client.is_flushed()) {
         publish_burst(publisher);
         world_.story("the publisher of " + publisher.topics.front() + " at " +
                      stage_.name(publisher.client.host()) + " leaves");

@@ -78,6 +78,7 @@ void TopicClient::join() {
 
 void TopicClient::leave() {
     has_left_ = true;
+    is_flushed_ = false;
     ++epoch_;
     core_ = std::make_unique<Core>();
     session_.clear();
@@ -88,6 +89,7 @@ void TopicClient::leave() {
 
 void TopicClient::on_closed(World& /*world*/) {
     ++epoch_;
+    is_flushed_ = false;
     core_->topics.closed({});
     world_.at(world_.now() + std::chrono::milliseconds(200), [this] {
         if (!has_left_ && !world_.host(host_).is_gone) {
@@ -174,12 +176,14 @@ void TopicClient::on_bytes(World& /*world*/, base::ByteView bytes) {
     reader_.feed(bytes, nullptr, [this](const envelope::Frame& frame) {
         if (frame.kind == envelope::Kind::hello) {
             ++epoch_;
+            is_flushed_ = true;
             core_->topics.opened(true, world_.host(host_).options.terminal.max_frame,
                                  detail::Time(world_.now().time_since_epoch()), true);
             flush();
         } else if (frame.kind == envelope::Kind::ping) {
             send(frame.body, envelope::Kind::pong);
         } else if (frame.kind == envelope::Kind::hold) {
+            is_flushed_ = false;
             core_->topics.hold();  // it sends no envelopes, so its router must be stopping
         } else if (frame.kind == envelope::Kind::topic) {
             on_topic(frame.body);

@@ -52,6 +52,8 @@ public:
     void send(base::ByteView body, envelope::Kind kind = envelope::Kind::topic);
 
     HostId host() const { return host_; }
+    // Its library has written all messages, so that a real program's close() would not wait.
+    bool is_flushed() const { return is_flushed_; }
     bool has_left() const { return has_left_; }
     bool is_subscribed() const { return subscription_.has_value(); }
     // Grows when a connection begins or ends, and with each refusal.
@@ -82,6 +84,7 @@ private:
     std::unique_ptr<Core> core_;
     envelope::FrameReader reader_{64U << 20U};
     bool has_left_ = false;
+    bool is_flushed_ = false;
     base::Bytes session_;
     std::uint64_t epoch_ = 0;
 

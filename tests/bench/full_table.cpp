@@ -13,6 +13,7 @@
 #include "envelope/announce.h"
 #include "gossip/gossip.h"
 #include "router/table/route_table.h"
+#include "tests/envelope/catalogs.h"
 
 namespace jetway::bench {
 
@@ -49,15 +50,15 @@ std::vector<base::Bytes> announcement(std::size_t machines, std::size_t services
             {.machine_id = name, .sequence = 1 + i % 5, .cost = hops, .hops = hops});
         if (services > 0) {
             envelope::Catalog catalog{
-                .machine_id = name, .incarnation = 1, .revision = 1, .services = {}, .raw = {}};
+                .machine_id = name, .incarnation = 1, .revision = 1, .services = {}};
             for (std::size_t s = i * services / machines; s < (i + 1) * services / machines; ++s) {
-                catalog.services.push_back({.service = {.name = "service-" + std::to_string(s),
-                                                        .capabilities = {},
-                                                        .version = {}},
-                                            .instance = s});
+                add_entry(catalog.services, {.service = {.name = "service-" + std::to_string(s),
+                                                         .capabilities = {},
+                                                         .version = {}},
+                                             .instance = s});
             }
-            catalog.raw = envelope::make_catalog_raw(catalog);
-            size += 40 + catalog.raw.size();
+            catalog.pack();
+            size += 40 + catalog.size();
             announce.catalogs.push_back(std::move(catalog));
         }
         if (size > part_size) {

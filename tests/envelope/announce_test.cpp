@@ -47,7 +47,7 @@ Announce some_announce() {
     catalog.machine_id = "machine-a";
     catalog.incarnation = 5;
     catalog.revision = 12;
-    catalog.services = {
+    std::vector<CatalogService> services = {
         {{.name = "gpu", .capabilities = {"h264"}, .version = "1", .weight = 2}, 4, Health::up},
         {{.name = "pty", .capabilities = {}, .version = {}, .weight = 1}, 5, Health::draining},
         {.service = {.name = "web", .capabilities = {}, .version = {}, .weight = 1},
@@ -55,10 +55,11 @@ Announce some_announce() {
          .address = "9p://10.0.0.2:564/srv/web",
          .policy = "sticky header:user",
          .policy_revision = 300}};
-    catalog.services.back().health = Health::unhealthy;
-    catalog.services.back().reason = "connection refused";
+    services.back().health = Health::unhealthy;
+    services.back().reason = "connection refused";
+    catalog.services = services;
     catalog.addresses = {"10.0.0.1:9001"};
-    catalog.raw = make_catalog_raw(catalog);
+    catalog.pack();
     announce.catalogs = {catalog};
     announce.requests = {{"machine-c", 8, 255}};
     return announce;
@@ -103,7 +104,7 @@ TEST_SUITE("envelope.announce") {
         CHECK(read->catalogs[0].incarnation == 5);
         CHECK(read->catalogs[0].revision == 12);
         CHECK(read->catalogs[0].services == announce.catalogs[0].services);
-        CHECK(read->catalogs[0].raw == announce.catalogs[0].raw);
+        CHECK(read->catalogs[0].bytes() == announce.catalogs[0].bytes());
         base::Bytes again;
         append_announce(again, *read);
         CHECK(to_hex(again) == to_hex(body));
@@ -123,14 +124,14 @@ TEST_SUITE("envelope.announce") {
         const auto read = read_announce(announce_with("catalogs", list_of(raw)));
         REQUIRE(read.has_value());
         REQUIRE(read->catalogs.size() == 1);
-        CHECK(read->catalogs[0].raw == raw);
-        CHECK(read->catalogs[0].services.at(0).service.name == "gpu");
-        CHECK(read->catalogs[0].services.at(0).health == Health::unhealthy);
+        CHECK(read->catalogs[0].bytes() == raw);
+        CHECK(read->catalogs[0].services.begin()->service.name == "gpu");
+        CHECK(read->catalogs[0].services.begin()->health == Health::unhealthy);
         base::Bytes on;
         append_announce(on, *read);
         const auto again = read_announce(on);
         REQUIRE(again.has_value());
-        CHECK(again->catalogs.at(0).raw == raw);
+        CHECK(again->catalogs.at(0).bytes() == raw);
     }
 
     TEST_CASE("an ANNOUNCE cut at any byte, or with bytes after it, is refused") {
@@ -250,7 +251,7 @@ TEST_SUITE("envelope.announce") {
             Packer(bytes).number(value);
             return read_announce(catalog("policyRevision", bytes));
         };
-        const auto entry = [](const auto& read) { return read->catalogs.at(0).services.at(0); };
+        const auto entry = [](const auto& read) { return *read->catalogs.at(0).services.begin(); };
         REQUIRE(text("address", "tcp://10.0.0.2:5432").has_value());
         CHECK(entry(text("address", "tcp://10.0.0.2:5432")).address == "tcp://10.0.0.2:5432");
         CHECK(entry(text("policy", "sticky header:user")).policy == "sticky header:user");
@@ -285,8 +286,8 @@ TEST_SUITE("envelope.announce") {
             packer.text("name").text("web").text("ninep").text(ninep);
             return read_announce(announce_with("catalogs", list_of(raw)))
                 ->catalogs[0]
-                .services[0]
-                .address;
+                .services.begin()
+                ->address;
         };
         CHECK(address_of("10.0.0.2:564/srv") == "9p://10.0.0.2:564/srv");
         CHECK(address_of("unix:///run/w!/srv") == "9p+unix:///run/w!/srv");

@@ -104,12 +104,13 @@ private:
         catalog.machine_id = "machine-b";
         catalog.incarnation = 1;
         catalog.revision = input.byte();
-        catalog.services.resize(input.below(3));
-        for (envelope::CatalogService& service : catalog.services) {
+        std::vector<envelope::CatalogService> services(input.below(3));
+        for (envelope::CatalogService& service : services) {
             service.service.name = input.byte() % 2 == 1 ? "b" : "adder";
             service.health = static_cast<envelope::Health>(input.below(4));
         }
-        catalog.raw = envelope::make_catalog_raw(catalog);
+        catalog.services = std::move(services);
+        catalog.pack();
         base::Bytes body;
         envelope::append_announce(body, said);
         net_.say(neighbour_, Kind::announce, body);

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "envelope/address.h"
+#include "envelope/catalog_patch.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/targets.h"
 
@@ -65,7 +66,8 @@ public:
         switch (input.below(12)) {
             case 0:
                 gossip_.on_link_up(link, std::string(names[link]),
-                                   static_cast<std::uint16_t>(1 + input.below(3)), now_);
+                                   static_cast<std::uint16_t>(1 + input.below(3)), now_,
+                                   {.catalog_patches = link % 2 == 1});
                 told = {.routes = {}, .catalogs = {}, .up = true, .begun = false};
                 break;
             case 1:
@@ -75,7 +77,6 @@ public:
             case 2:
                 if (told.up) {
                     gossip_.on_link_resumed(link, now_);
-                    told.begun = false;
                 }
                 break;
             case 3: {
@@ -84,7 +85,7 @@ public:
                     services[i].service.name = "s" + std::to_string(input.below(4));
                     services[i].instance = i;
                 }
-                gossip_.set_services([services] { return services; }, now_);
+                gossip_.set_services([services](const auto&) { return services; }, now_);
                 break;
             }
             case 4:
@@ -124,7 +125,7 @@ private:
         gossip_.on_announce(link, body, now_);
     }
 
-    static Announce made(Input& input, std::string_view sender) {
+    Announce made(Input& input, std::string_view sender) {
         Announce announce;
         announce.machine_id = sender;
         announce.incarnation = 1;
@@ -145,11 +146,26 @@ private:
             catalog.machine_id = some_name(input);
             catalog.incarnation = number(input);
             catalog.revision = input.byte();
-            catalog.services.resize(input.below(3));
-            for (envelope::CatalogService& service : catalog.services) {
+            std::vector<envelope::CatalogService> services(input.below(3));
+            for (envelope::CatalogService& service : services) {
                 service.service.name = "t" + std::to_string(input.below(4));
             }
-            catalog.raw = envelope::make_catalog_raw(catalog);
+            catalog.services = std::move(services);
+            catalog.pack();
+        }
+        // The catalog may come as a patch of Gossip's copy, also as a false one or as none.
+        if (const auto known = announce.catalogs.empty()
+                                   ? std::nullopt
+                                   : gossip_.find(announce.catalogs[0].machine_id);
+            known && known->catalog != nullptr && !known->catalog->is_irregular &&
+            input.byte() % 2 == 1) {
+            const envelope::Catalog after = std::exchange(announce.catalogs, {})[0];
+            const std::size_t form = input.below(4);
+            announce.updates.push_back(
+                {after.machine_id, after.incarnation, after.revision,
+                 after.content + (form == 3 ? 1 : 0),
+                 std::vector(form == 2 ? 0 : 1, envelope::make_patch(*known->catalog, after))});
+            announce.wants.push_back({some_name(input), form == 0 ? known->catalog->content : 0});
         }
         for (std::size_t i = 0; i < (flags >> 7U); ++i) {
             announce.requests.push_back({.machine_id = some_name(input),
@@ -233,6 +249,12 @@ private:
                    "a catalog travels with its machine's route");
             told.catalogs[catalog.machine_id] =
                 envelope::catalog_digest(catalog.machine_id, catalog.incarnation, catalog.revision);
+        }
+        for (const envelope::CatalogUpdate& update : said.updates) {
+            ensure(told.routes.contains(update.machine_id),
+                   "an update travels with its machine's route");
+            told.catalogs[update.machine_id] =
+                envelope::catalog_digest(update.machine_id, update.incarnation, update.revision);
         }
         ensure(said.more || said.digest == told.sum(), "the digest is the sum of what was said");
     }

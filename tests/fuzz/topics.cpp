@@ -226,9 +226,11 @@ private:
         news.routes = {{party.name, 1, 0, 0}};
         catalog.revision = ++revision_;
         if (publishes) {
-            catalog.topics.emplace_back().service.name = "t";
+            catalog.topics = std::vector{envelope::CatalogService{
+                .service = {.name = "t", .capabilities = {}, .version = {}},
+                .address = std::string(envelope::topic_address)}};
         }
-        catalog.raw = envelope::make_catalog_raw(catalog);
+        catalog.pack();
         base::Bytes body;
         envelope::append_announce(body, news);
         party.say(Kind::announce, body);

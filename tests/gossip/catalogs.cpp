@@ -24,7 +24,7 @@ TEST_SUITE("gossip.catalogs") {
         int asked = 0;
         const auto change = [&](const std::string& name) {
             t.gossip.set_services(
-                [&asked, name] {
+                [&asked, name](const auto&) {
                     ++asked;
                     return std::vector{service(name)};
                 },
@@ -39,12 +39,12 @@ TEST_SUITE("gossip.catalogs") {
         CHECK(asked == 1);
         const auto sent = t.wait(seconds(1)).at(1);
         REQUIRE(sent.size() == 1);
-        CHECK(sent[0].catalogs[0].services[0].service.name == "s999");
+        CHECK(sent[0].catalogs[0].services.begin()->service.name == "s999");
         const std::uint64_t second = sent[0].catalogs[0].revision;
         CHECK(second > first);
         CHECK(asked == 2);
         change("last");
-        CHECK(t.gossip.find("a")->catalog->services[0].service.name == "last");
+        CHECK(t.gossip.find("a")->catalog->services.begin()->service.name == "last");
         CHECK(t.sent().at(1)[0].catalogs[0].revision > second);
         CHECK(asked == 3);
     }
@@ -55,19 +55,21 @@ TEST_SUITE("gossip.catalogs") {
         t.meet(1, "b");
         t.meet(2, "c");
         auto odd = Table::catalog("m", 5, 5, "new");
-        odd.raw = envelope::make_catalog_raw(odd);
-        odd.raw[0] = 0x85;
+        odd.pack();
+        base::Bytes raw = odd.bytes();
+        raw[0] = 0x85;
         for (const char c : {'\xa3', 'o', 'd', 'd', '\x01'}) {
-            odd.raw.push_back(static_cast<std::uint8_t>(c));
+            raw.push_back(static_cast<std::uint8_t>(c));
         }
+        odd = *envelope::read_catalog(raw);
         t.say(1, {{"m", 1, 1, 1}}, {}, {odd});
         const auto sent = t.wait(milliseconds(40));
         REQUIRE(sent.at(2).back().catalogs.size() == 1);
-        CHECK(sent.at(2).back().catalogs[0].raw == odd.raw);
+        CHECK(sent.at(2).back().catalogs[0].bytes() == raw);
         t.say(2, {{"m", 1, 5, 5}}, {}, {Table::catalog("m", 5, 4, "old")});
-        CHECK(t.gossip.find("m")->catalog->services[0].service.name == "new");
+        CHECK(t.gossip.find("m")->catalog->services.begin()->service.name == "new");
         t.say(2, {}, {}, {Table::catalog("m", 6, 1, "newest")});
-        CHECK(t.gossip.find("m")->catalog->services[0].service.name == "newest");
+        CHECK(t.gossip.find("m")->catalog->services.begin()->service.name == "newest");
     }
 
     TEST_CASE("a catalog travels with its machine, without which it is refused") {
@@ -133,14 +135,14 @@ TEST_SUITE("gossip.catalogs") {
             t.meet(2, "c");
             t.say(1, {{"m", 1, 1, 1}}, {}, {Table::catalog("m", 5, 5, row.first)});
             t.say(2, {{"m", 1, 1, 1}}, {}, {Table::catalog("m", 5, 5, row.second)});
-            const std::string& held = t.gossip.find("m")->catalog->services[0].service.name;
+            const std::string& held = t.gossip.find("m")->catalog->services.begin()->service.name;
             CHECK(held == (row.other == 1 ? row.second : row.first));
             const auto sent = t.wait(seconds(10));
             for (const LinkId link : {1U, 2U}) {
                 std::vector<std::string> told;
                 for (const envelope::Announce& announce : sent.at(link)) {
                     for (const envelope::Catalog& catalog : announce.catalogs) {
-                        told.push_back(catalog.services[0].service.name);
+                        told.push_back(catalog.services.begin()->service.name);
                     }
                 }
                 CHECK(told == (link == row.other ? std::vector{held} : std::vector<std::string>()));
@@ -194,7 +196,7 @@ TEST_SUITE("gossip.long_catalogs") {
         std::string first_service() {
             const auto view = b.find("a");
             return view && view->catalog != nullptr && !view->catalog->services.empty()
-                       ? view->catalog->services[0].service.name
+                       ? view->catalog->services.begin()->service.name
                        : "none";
         }
         bool asks_for_full() {
@@ -206,12 +208,13 @@ TEST_SUITE("gossip.long_catalogs") {
 
     TEST_CASE("a long catalog goes in parts, and holds when the last one has come") {
         Pair p;
-        p.t.gossip.set_services([=] { return many_services(1'000'000, "x"); }, p.t.now);
+        p.t.gossip.set_services([=](const auto&) { return many_services(1'000'000, "x"); },
+                                p.t.now);
         CHECK(p.pass(10) == 10);
         CHECK(p.first_service() == "none");
         CHECK(p.pass(1000) > 10);
         CHECK(p.first_service() == "x0");
-        CHECK(p.b.find("a")->catalog->raw == p.t.gossip.find("a")->catalog->raw);
+        CHECK(p.b.find("a")->catalog->bytes() == p.t.gossip.find("a")->catalog->bytes());
         CHECK_FALSE(p.asks_for_full());
     }
 
@@ -220,7 +223,7 @@ TEST_SUITE("gossip.long_catalogs") {
         p.t.gossip.on_link_up(5, "e", 1, p.t.now);
         p.t.names[5] = "e";
         p.t.say(5, {{"e", 1, 0, 0}});
-        p.t.gossip.set_services([=] { return many_services(500'000, "x"); }, p.t.now);
+        p.t.gossip.set_services([=](const auto&) { return many_services(500'000, "x"); }, p.t.now);
         p.pass(1);
         std::size_t news = 0;
         while (p.first_service() == "none" && news < 100) {
@@ -230,14 +233,15 @@ TEST_SUITE("gossip.long_catalogs") {
             p.pass(1);
             const auto e = p.b.find("e");
             REQUIRE(e);
-            CHECK(e->catalog->services[0].service.name == "short" + std::to_string(news));
+            CHECK(e->catalog->services.begin()->service.name == "short" + std::to_string(news));
         }
         CHECK(news < 60);
     }
 
     TEST_CASE("routes don't wait for a long catalog") {
         Pair p;
-        p.t.gossip.set_services([=] { return many_services(1'000'000, "x"); }, p.t.now);
+        p.t.gossip.set_services([=](const auto&) { return many_services(1'000'000, "x"); },
+                                p.t.now);
         p.pass(3);
         p.t.gossip.on_link_up(5, "e", 1, p.t.now);
         p.t.names[5] = "e";
@@ -251,7 +255,8 @@ TEST_SUITE("gossip.long_catalogs") {
         Pair p;
         for (int i = 0; i < 8; ++i) {
             p.t.gossip.set_services(
-                [=] { return many_services(500'000, "r" + std::to_string(i) + "-"); }, p.t.now);
+                [=](const auto&) { return many_services(500'000, "r" + std::to_string(i) + "-"); },
+                p.t.now);
             p.pass(5);
         }
         CHECK(p.first_service() != "none");
@@ -264,7 +269,7 @@ TEST_SUITE("gossip.long_catalogs") {
 
     TEST_CASE("a link that ends, or is resumed, drops the parts that have come") {
         Pair p;
-        p.t.gossip.set_services([=] { return many_services(500'000, "x"); }, p.t.now);
+        p.t.gossip.set_services([=](const auto&) { return many_services(500'000, "x"); }, p.t.now);
         p.pass(3);
         p.t.gossip.on_link_resumed(1, p.t.now);
         p.b.on_link_resumed(2, p.t.now);
@@ -277,7 +282,7 @@ TEST_SUITE("gossip.long_catalogs") {
 
     TEST_CASE("a lost part costs a full announcement, and one that is too long is refused") {
         Pair p;
-        p.t.gossip.set_services([=] { return many_services(500'000, "x"); }, p.t.now);
+        p.t.gossip.set_services([=](const auto&) { return many_services(500'000, "x"); }, p.t.now);
         p.pass(3);
         p.t.gossip.take_outgoing();
         p.pass(1000);
@@ -296,7 +301,7 @@ TEST_SUITE("gossip.long_catalogs") {
 
     TEST_CASE("announcements fit into the frames that the neighbour accepts") {
         Table t;
-        t.gossip.set_services([=] { return many_services(50'000, "x"); }, t.now);
+        t.gossip.set_services([=](const auto&) { return many_services(50'000, "x"); }, t.now);
         t.gossip.on_link_up(1, "b", 1, t.now, {.catalog_parts = true, .max_frame = 1024});
         std::size_t sent = 0;
         for (auto out = t.gossip.take_outgoing(); !out.empty(); out = t.gossip.take_outgoing()) {
@@ -308,7 +313,7 @@ TEST_SUITE("gossip.long_catalogs") {
 
     TEST_CASE("a neighbour that doesn't understand parts gets a long catalog as one entry") {
         Table t;
-        t.gossip.set_services([=] { return many_services(500'000, "x"); }, t.now);
+        t.gossip.set_services([=](const auto&) { return many_services(500'000, "x"); }, t.now);
         t.gossip.on_link_up(1, "b", 1, t.now);
         std::size_t longest = 0;
         for (auto sent = t.gossip.take_outgoing(); !sent.empty(); sent = t.gossip.take_outgoing()) {
@@ -336,7 +341,7 @@ TEST_SUITE("gossip.incarnations") {
             t.meet(1, "b");
             t.say(1, {{"m", 1, 1, 1}}, {}, {Table::catalog("m", 4, 1, "true")});
             t.say(1, {}, {}, {Table::catalog("m", row.incarnation, row.revision, "false")});
-            CHECK(t.gossip.find("m")->catalog->services[0].service.name ==
+            CHECK(t.gossip.find("m")->catalog->services.begin()->service.name ==
                   (row.believed ? "false" : "true"));
             CHECK(t.reported("announce-refused") == (row.believed ? 0 : 1));
             t.wait(seconds(3));
@@ -392,7 +397,7 @@ TEST_SUITE("gossip.own_machine") {
         auto sent = t.sent().at(1);
         REQUIRE(sent[0].catalogs.size() == 1);
         CHECK(sent[0].catalogs[0].incarnation == 501);
-        CHECK(sent[0].catalogs[0].services[0].service.name == "x");
+        CHECK(sent[0].catalogs[0].services.begin()->service.name == "x");
         t.say(1, {}, {}, {Table::catalog("a", 500, 9)});
         CHECK(t.reported("duplicate-machine") == 0);
         t.say(1, {}, {}, {Table::catalog("a", 501, 1U << 30U)});
@@ -409,7 +414,7 @@ TEST_SUITE("gossip.own_machine") {
             t.meet(1, "b");
             t.meet(2, "c");
             const auto service_of_m = [&t] {
-                return t.gossip.find("m")->catalog->services[0].service.name;
+                return t.gossip.find("m")->catalog->services.begin()->service.name;
             };
             for (const LinkId link : {1U, 2U}) {
                 t.say(link, {{"m", 1, 1, 1}}, {}, {Table::catalog("m", 500, 7, "former")});
@@ -462,7 +467,7 @@ TEST_SUITE("gossip.own_machine") {
         const std::uint64_t revision = t.gossip.find("a")->catalog->revision;
         // Rules of a router may have removed services. This is no lie.
         envelope::Catalog filtered = Table::catalog("a", 100, revision);
-        filtered.services.clear();
+        filtered.services = {};
         t.say(1, {{"a", 1, 1, 1}}, {}, {filtered});
         CHECK(t.sent().empty());
         // A false one that is shorter than ours would still beat the filtered one.
@@ -477,7 +482,7 @@ TEST_SUITE("gossip.own_machine") {
         const auto sent = t.sent().at(1);
         REQUIRE(sent[0].catalogs.size() == 1);
         CHECK(sent[0].catalogs[0].incarnation == 101);
-        CHECK(sent[0].catalogs[0].services[0].service.name == "bank");
+        CHECK(sent[0].catalogs[0].services.begin()->service.name == "bank");
     }
 
     TEST_CASE("a jump of more than 2^32 in our own number is ignored and reported") {

@@ -17,7 +17,7 @@ TEST_SUITE("gossip.exchange") {
         CHECK(sent[0].incarnation == 100);
         CHECK(sent[0].routes == std::vector<envelope::RouteEntry>{{"a", 1, 0, 0}});
         REQUIRE(sent[0].catalogs.size() == 1);
-        CHECK(sent[0].catalogs[0].services[0].service.name == "parser");
+        CHECK(sent[0].catalogs[0].services.begin()->service.name == "parser");
         CHECK(sent[0].digest ==
               envelope::route_digest({"a", 1, 0, 0}) +
                   envelope::catalog_digest("a", 100, sent[0].catalogs[0].revision));
@@ -126,13 +126,14 @@ TEST_SUITE("gossip.exchange") {
         CHECK(t.gossip.counters().full_asked == 0);
     }
 
-    TEST_CASE("a resumed link keeps its routes and starts with a full announcement") {
+    TEST_CASE("a resumed link keeps its routes and starts with a heartbeat") {
         Table t;
         t.meet(1, "b");
         t.wait(milliseconds(40));
         t.gossip.on_link_resumed(1, t.now);
         CHECK(t.via("b") == "b");
-        CHECK(t.sent().at(1)[0].full);
+        const envelope::Announce first = t.sent().at(1)[0];
+        CHECK((!first.full && first.routes.empty() && first.catalogs.empty()));
     }
 
     TEST_CASE("an announcement stops growing at 64 KiB, and the rest follows") {
@@ -144,7 +145,9 @@ TEST_SUITE("gossip.exchange") {
             big.routes.push_back({name + std::string(40, '-') + "x", 1, 1, 1});
             if (i % 5 == 0) {
                 auto catalog = Table::catalog(big.routes.back().machine_id, 1, 1);
-                catalog.services[0].service.capabilities.assign(60, std::string(120, 'x'));
+                catalog.services.edit([](auto& all) {
+                    all[0].service.capabilities.assign(60, std::string(120, 'x'));
+                });
                 big.catalogs.push_back(std::move(catalog));
             }
         }

@@ -43,7 +43,8 @@ void Mesh::start(std::size_t node, std::uint64_t incarnation) {
 void Mesh::services(std::size_t node) {
     envelope::CatalogService service;
     service.service.name = "s" + std::to_string(random_.below(100'000));
-    nodes_[node].gossip->set_services([service] { return std::vector{service}; }, now_);
+    nodes_[node].gossip->set_services([service](const auto&) { return std::vector{service}; },
+                                      now_);
     after(node);
 }
 
@@ -286,7 +287,7 @@ void Mesh::check_settled() {
                 REQUIRE(selected->cost == cost[i][j]);
                 const auto origin = at(j).find(name(j))->catalog;
                 REQUIRE(view->catalog != nullptr);
-                REQUIRE(view->catalog->raw == origin->raw);
+                REQUIRE(view->catalog->bytes() == origin->bytes());
             } else if (i != j) {
                 REQUIRE_FALSE(view.has_value());
             }

@@ -38,7 +38,7 @@ struct Pace : Table {
         for (const envelope::Announce& announce : sent) {
             bytes += announce.part ? announce.part->bytes.size() : 0;
             for (const envelope::Catalog& catalog : announce.catalogs) {
-                bytes += catalog.raw.size();
+                bytes += catalog.size();
             }
         }
         return bytes;
@@ -57,7 +57,7 @@ TEST_SUITE("gossip.pace") {
             for (std::uint64_t version = 1; version <= 50; ++version) {
                 if (ours) {
                     t.gossip.set_services(
-                        [&made, version] {
+                        [&made, version](const auto&) {
                             ++made;
                             return ten_thousand_services(version);
                         },
@@ -71,7 +71,8 @@ TEST_SUITE("gossip.pace") {
             }
             CHECK(bytes > 1'000'000);
             CHECK(bytes < 1'500'000);  // 1 MB/s for a second, and the first one
-            CHECK(made < 6);           // so we don't spend our time on it either
+            CHECK(made <=
+                  11);  // one in 100 ms           // so we don't spend our time on it either
             t.wait(seconds(1));
             CHECK(t.gossip.links()[1].settled);  // the last change has arrived, too
         }

@@ -1,6 +1,7 @@
 // Rules for neighbours: other entries are ignored, counted and reported.
 #include "gossip/rules.h"
 
+#include "tests/envelope/catalogs.h"
 #include "tests/gossip/table.h"
 
 namespace jetway::gossip::testing {
@@ -37,7 +38,7 @@ envelope::Catalog catalog(std::string machine, std::uint64_t revision,
     made.incarnation = 1;
     made.revision = revision;
     for (const std::string& name : services) {
-        made.services.emplace_back().service.name = name;
+        add_entry(made.services, envelope::entry_named(name));
     }
     return made;
 }

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "gossip/gossip.h"
+#include "tests/envelope/catalogs.h"
 
 namespace jetway::gossip::testing {
 
@@ -28,7 +29,7 @@ struct Table {
 
     // Makes this machine's catalog list one service.
     void serve(const std::string& name) {
-        gossip.set_services([name] { return std::vector{service(name)}; }, now);
+        gossip.set_services([name](const auto&) { return std::vector{service(name)}; }, now);
     }
 
     // Adds a neighbour with its own route, and drops the first announcements to it.
@@ -68,8 +69,8 @@ struct Table {
         for (envelope::Catalog& catalog : announce.catalogs) {
             told["c" + catalog.machine_id] =
                 envelope::catalog_digest(catalog.machine_id, catalog.incarnation, catalog.revision);
-            if (catalog.raw.empty()) {
-                catalog.raw = envelope::make_catalog_raw(catalog);
+            if (catalog.head.empty()) {
+                catalog.pack();
             }
         }
         if (right_digest) {
@@ -89,7 +90,7 @@ struct Table {
         catalog.machine_id = std::move(machine);
         catalog.incarnation = incarnation;
         catalog.revision = revision;
-        catalog.services.emplace_back().service.name = std::move(service);
+        add_entry(catalog.services, envelope::entry_named(std::move(service)));
         return catalog;
     }
 

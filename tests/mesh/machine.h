@@ -58,7 +58,7 @@ private:
     // Routes and services reach the table only here, between two envelopes.
     void refresh() {
         if (services_.take_new_version()) {
-            gossip_.set_services([this] { return services_.catalog(); }, now_);
+            gossip_.set_services([this](const auto&) { return services_.catalog(); }, now_);
             table_.note_changed(gossip_.changed());
         }
         if (table_.behind(gossip_, services_) > 0) {

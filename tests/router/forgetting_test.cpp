@@ -7,6 +7,7 @@
 #include "router/events/history.h"
 #include "router/links/roster.h"
 #include "router/table/reachability.h"
+#include "tests/envelope/catalogs.h"
 
 namespace jetway::router::forgetting {
 
@@ -22,9 +23,9 @@ std::shared_ptr<const envelope::Catalog> stopping_worker(int number) {
     auto catalog = std::make_shared<envelope::Catalog>();
     catalog->machine_id = enrollment::ephemeral_name(invitation, std::to_string(number));
     catalog->ephemeral = catalog->stopping = true;
-    catalog->services.emplace_back().service.name = "pool-" + std::to_string(number);
-    catalog->services.back().policy = "pool";
-    catalog->raw = envelope::make_catalog_raw(*catalog);
+    add_entry(catalog->services, envelope::entry_named("pool-" + std::to_string(number)));
+    catalog->services.edit([](auto& all) { all.back().policy = "pool"; });
+    catalog->pack();
     return catalog;
 }
 

@@ -41,7 +41,7 @@ struct Pair {
     std::string health(const std::string& at, const std::string& machine = "a") {
         const auto view = mesh[at].gossip().find(machine);
         REQUIRE(view);
-        return std::string(envelope::health_name(view->catalog->services.at(0).health));
+        return std::string(envelope::health_name(view->catalog->services.begin()->health));
     }
 };
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "tests/envelope/catalogs.h"
 #include "tests/scenarios/words.h"
 
 namespace jetway::scenarios {
@@ -86,10 +87,10 @@ base::Result<envelope::Catalog> read_catalog(const std::string& text) {
             if (times > 1) {
                 service.service.name = stem + std::string(90, '-') + std::to_string(i);
             }
-            catalog.services.push_back(service);
+            add_entry(catalog.services, service);
         }
     }
-    catalog.raw = envelope::make_catalog_raw(catalog);
+    catalog.pack();
     return catalog;
 }
 
@@ -141,7 +142,7 @@ base::Result<void> read_part(const std::string& part, envelope::Announce& announ
 
 }  // namespace
 
-std::string catalog_speech(const std::vector<envelope::CatalogService>& services) {
+std::string catalog_speech(const envelope::CatalogEntries& services) {
     if (services.size() > most) {
         return std::to_string(services.size()) + " services";
     }
@@ -176,6 +177,14 @@ std::string speech(const envelope::Announce& announce) {
                 std::to_string(catalog.revision) +
                 (catalog.services.empty() ? "" : ": " + catalog_speech(catalog.services)));
         }
+    }
+    for (const envelope::CatalogUpdate& update : announce.updates) {
+        parts.push_back((update.patches.empty() ? "has " : "patches to ") + update.machine_id +
+                        " " + std::to_string(update.incarnation) + "." +
+                        std::to_string(update.revision));
+    }
+    for (const envelope::CatalogWant& want : announce.wants) {
+        parts.push_back("wants " + want.machine_id);
     }
     if (announce.part) {
         parts.push_back("bytes " + std::to_string(announce.part->offset) + " to " +

@@ -17,7 +17,7 @@ namespace jetway::scenarios {
 
 // Long lists are shortened to their count.
 std::string speech(const envelope::Announce& announce);
-std::string catalog_speech(const std::vector<envelope::CatalogService>& services);
+std::string catalog_speech(const envelope::CatalogEntries& services);
 
 // Reads everything except the digest. The sender is set only if the text has `as NAME`.
 // `unsaid …` names a route that is not in the message, but that the sender counts as

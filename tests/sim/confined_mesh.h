@@ -177,7 +177,7 @@ struct Mesh {
         catalog.confined = false;
         catalog.role_proof.clear();
         change(catalog);
-        catalog.raw = envelope::make_catalog_raw(catalog);
+        catalog.pack();
         all.catalogs = {catalog};
         if (machine != "m2") {
             all.routes = {{machine, 1, 1, 1}};
@@ -282,12 +282,16 @@ inline std::map<std::string, Attack> attacks() {
     };
     all["route"] = list("other", [](envelope::Catalog&) {});
     all["service"] = list("m2", [](envelope::Catalog& catalog) {
-        catalog.services.push_back(catalog.services.front());
-        catalog.services.back().service.name = "payroll";
+        catalog.services.edit([](auto& entries) {
+            entries.push_back(entries.front());
+            entries.back().service.name = "payroll";
+        });
     });
     all["policy"] = list("m2", [](envelope::Catalog& catalog) {
-        catalog.services.front().policy = "random";
-        catalog.services.front().policy_revision = 9;
+        catalog.services.edit([](auto& entries) {
+            entries.front().policy = "random";
+            entries.front().policy_revision = 9;
+        });
     });
     all["address"] =
         list("m2", [](envelope::Catalog& catalog) { catalog.addresses = {"10.9.9.9:1"}; });

@@ -40,7 +40,7 @@ struct BusyMesh {
         }
         return longest;
     }
-    // A service attaches at m0 every 50 ms. Returns how many announcements the mesh has sent.
+    // A service attaches at m0 every 50 ms. Returns how many announcements the others have sent.
     std::uint64_t change_services_for(base::Duration time) {
         const std::uint64_t before = announcements();
         for (const base::Instant end = world.now() + time; world.now() < end;) {
@@ -53,7 +53,7 @@ struct BusyMesh {
     }
     std::uint64_t announcements() const {
         std::uint64_t sum = 0;
-        for (HostId host = 0; host < world.hosts(); ++host) {
+        for (HostId host = 1; host < world.hosts(); ++host) {
             sum += gossip(host).counters().announces_sent;
         }
         return sum;
@@ -101,7 +101,8 @@ TEST_SUITE("sim.overload") {
         CHECK(mesh.longest_pause() > milliseconds(100));
 
         mesh.pass(seconds(3));
-        CHECK(mesh.gossip(3).find("m0")->catalog->raw == mesh.gossip(0).find("m0")->catalog->raw);
+        CHECK(mesh.gossip(3).find("m0")->catalog->bytes() ==
+              mesh.gossip(0).find("m0")->catalog->bytes());
         mesh.set_cpu_wait({});
         mesh.pass(seconds(10));
         CHECK(mesh.longest_pause() == base::Duration{});

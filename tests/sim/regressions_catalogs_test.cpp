@@ -61,9 +61,9 @@ TEST_SUITE("sim.regressions.catalogs") {
 
         // Of two catalogs with the same numbers, the longer one wins.
         envelope::Catalog forged = *catalog_at(1);
-        forged.services[0].service.name = "fake";
-        forged.raw = envelope::make_catalog_raw(forged);
-        REQUIRE(forged.raw.size() < catalog_at(0)->raw.size());
+        forged.services.edit([](auto& all) { all[0].service.name = "fake"; });
+        forged.pack();
+        REQUIRE(forged.size() < catalog_at(0)->size());
         forger.announce(mesh.world, 1, forged);
         REQUIRE(mesh.reaches([&] { return m1_knows("fake"); }, seconds(1)));
         mesh.world.hang_up(forger);

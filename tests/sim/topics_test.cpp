@@ -228,11 +228,13 @@ TEST_SUITE("sim.topics") {
         mesh.film(depot, "job/2", 1);
         depot.end_value("job/1");
         depot.end_value("job/unknown");
+        mesh.film(depot, "job/3", 1);
+        mesh.publisher(0).end_value("job/3");
         mesh.pass(milliseconds(200));
         CHECK(display.got.back().is_gone);
         CHECK(display.shows("job/1") == 0);
-        CHECK(recorder.got.size() == 21);
-        mesh.world.reset(depot);  // its library must not restore the value
+        CHECK(recorder.got.size() == 22);
+        mesh.world.reset(depot);  // its library must not restore either value
         mesh.pass(seconds(3));
         const Viewer& late = mesh.viewer(3, {"job/*", true});
         REQUIRE(late.got.size() == 1);

@@ -76,19 +76,11 @@ TEST_CASE("a callback that always has another message doesn't starve handlers") 
     CHECK(busy.is_closed());
 }
 
-TEST_CASE("an ended value is gone, and a later subscriber doesn't get it") {
+TEST_CASE("a router before 0.6.0 can't end a value") {
     const Router router;
     jetway::Client client(router.path());
-    jetway::Subscribing latest;
-    latest.latest = true;
-    auto display = client.subscribe("job/*", latest);
     client.publish("job/1", "runs");
-    CHECK_FALSE(display.next()->gone);
-    client.end_value("job/1");
-    CHECK(display.next()->gone);
-    client.publish("job/2", "runs");
-    auto late = client.subscribe("job/*", latest);
-    CHECK(late.next()->topic == "job/2");
+    CHECK_THROWS_WITH(client.end_value("job/1"), doctest::Contains("unsupported"));
 }
 
 TEST_CASE("a callback needs no options, and a wildcard of MQTT is a literal with one warning") {

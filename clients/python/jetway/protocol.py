@@ -59,7 +59,7 @@ def _program() -> str:
     folder, name = os.path.split((getattr(sys, "argv", None) or [""])[0])
     if name == "__main__.py":
         name = os.path.basename(folder)
-    return "python" if name[:1] in ("", "-") else name.encode(errors="replace").decode()
+    return "python" if name[:1] in ("", "-") else str(name).encode(errors="replace").decode()
 
 
 class Protocol(Connection):

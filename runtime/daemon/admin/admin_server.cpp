@@ -128,9 +128,8 @@ void AdminServer::scrape(Connection& client, const http::Question& question,
     const auto view = carriers_.router().gossip().find(machine);
     std::string path;
     std::string address;
-    for (const envelope::CatalogService& one : view && view->catalog != nullptr
-                                                   ? view->catalog->services
-                                                   : std::vector<envelope::CatalogService>()) {
+    for (const envelope::CatalogService& one :
+         view && view->catalog != nullptr ? view->catalog->services : envelope::CatalogEntries()) {
         if (one.service.name == question.service && one.instance == question.instance) {
             path = http::metrics_path(one.service.capabilities, one.address);
             address = one.address;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "envelope/digest.h"
 #include "runtime/io/sockets/interface_hosts.h"
 
 namespace jetway::daemon {
@@ -14,6 +15,21 @@ constexpr base::Duration seed_lookup_timeout = std::chrono::seconds(3);
 // A NAT refuses its own address sooner than another seed can answer, so that warning waits.
 constexpr base::Duration first_link_time = std::chrono::seconds(2);
 }  // namespace
+
+std::vector<std::uint64_t> seed_hashes(const config::MachineConfig& machine) {
+    std::vector<std::uint64_t> hashes;
+    for (const config::Address& seed : machine.seeds) {
+        if (!seed.is_encrypted()) {
+            hashes.push_back(envelope::first_of_sha256(base::as_bytes(seed.text())));
+        }
+    }
+    for (const std::string& member : machine.etcd) {
+        hashes.push_back(envelope::first_of_sha256(base::as_bytes(member + machine.etcd_prefix)));
+    }
+    std::ranges::sort(hashes);
+    hashes.resize(std::min(hashes.size(), envelope::Hello::max_seeds));
+    return hashes;
+}
 
 Discovery::Discovery(Carriers& carriers, std::function<void()> on_reached)
     : carriers_(carriers),
@@ -35,6 +51,7 @@ bool Discovery::must_go_on(const config::MachineConfig& machine) const {
 
 void Discovery::update(const config::MachineConfig& machine) {
     const base::Instant now = carriers_.loop().now();
+    carriers_.router().set_seeds(seed_hashes(machine));
     follow_etcd(machine);
     lookups_.clear();
     listed_.clear();

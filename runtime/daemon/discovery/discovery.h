@@ -20,6 +20,9 @@ namespace jetway::daemon {
 
 using discovery::chosen_neighbours;
 
+// The hashes of the seeds without TLS and of the etcd members: see router::MovedMachines.
+std::vector<std::uint64_t> seed_hashes(const config::MachineConfig& machine);
+
 class Discovery {
 public:
     // `on_reached` is called when reached() has changed.

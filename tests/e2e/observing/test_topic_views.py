@@ -113,7 +113,7 @@ class TopicViews(TestCase):
         self.assertNotIn("secret", by_socket("cam", name="video", keys=True, hideKeys=False))
 
     def test_a_visitor_without_the_token_of_the_terminal_sees_no_keys(self):
-        self.world.write("token", "a-long-enough-token-for-this-test")
+        self.world.write("token", "a-long-enough-token-for-this-test").chmod(0o600)
         (host, (port,)), = free_addresses(1, 1)
         file = self.world.write("deployment.yml", json.dumps({"machines": {"hub": {
             "admin": {"listen": [f"{host}:{port}"]}, "limits": {"queue": "64KiB"},

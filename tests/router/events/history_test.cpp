@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/random.h"
+#include "tests/envelope/catalogs.h"
 #include "tests/router/mesh.h"
 
 namespace jetway::router::testing {
@@ -91,18 +92,16 @@ TEST_SUITE("router.history") {
         envelope::Catalog catalog;
         catalog.incarnation = catalog.revision = 1;
         for (const Health health : {Health::detached, Health::up, Health::up}) {
-            catalog.services.emplace_back().service.name = "x";
-            catalog.services.back().health = health;
+            add_entry(catalog.services, envelope::entry_named("x", 0, health));
         }
-        catalog.services.emplace_back().service.name = "a";
+        add_entry(catalog.services, envelope::entry_named("a"));
         const Cause cause{Event::announcement, "b", {}};
         const auto note = [&](int at) {
             history.note("m", std::nullopt, std::make_shared<const envelope::Catalog>(catalog),
                          cause, base::Instant(seconds(at)));
         };
         note(2);
-        catalog.services.pop_back();
-        catalog.services.pop_back();
+        catalog.services.edit([](auto& all) { all.resize(2); });
         ++catalog.revision;
         note(3);
         const auto got = history.changes({.of = {}, .before = 0, .limit = 10}).changes;

@@ -1,6 +1,7 @@
 #include <doctest/doctest.h>
 
 #include "envelope/announce.h"
+#include "tests/envelope/catalogs.h"
 #include "tests/router/mesh.h"
 
 namespace jetway::router::testing {
@@ -186,32 +187,33 @@ private:
                 envelope::Catalog catalog{.machine_id = machine,
                                           .incarnation = 1,
                                           .revision = ++revision_,
-                                          .services = {},
-                                          .raw = {}};
+                                          .services = {}};
                 for (int s = 0; s < 6; ++s) {
                     if (random_.below(3) == 0) {
                         const auto health = static_cast<envelope::Health>(
                             random_.below(4) == 0 ? random_.below(4) : 0);
-                        catalog.services.push_back(
-                            {.service = {.name = "s" + std::to_string(s),
-                                         .capabilities = {},
-                                         .version = {},
-                                         .weight =
-                                             static_cast<std::uint32_t>(1 + random_.below(4))},
-                             .instance = random_.below(3),
-                             .health = health,
-                             .address = random_.below(9) == 0 ? "tcp://h:1" : ""});
+                        add_entry(catalog.services,
+                                  {.service = {.name = "s" + std::to_string(s),
+                                               .capabilities = {},
+                                               .version = {},
+                                               .weight = static_cast<std::uint32_t>(
+                                                   1 + random_.below(4))},
+                                   .instance = random_.below(3),
+                                   .health = health,
+                                   .address = random_.below(9) == 0 ? "tcp://h:1" : ""});
                         if (random_.below(6) == 0) {
                             constexpr std::array<const char*, 8> policies = {
                                 "round-robin",   "least-conn",        "random",
                                 "weighted",      "nearest",           "sticky uname",
                                 "sticky source", "sticky header:user"};
-                            catalog.services.back().policy = policies[random_.below(8)];
-                            catalog.services.back().policy_revision = random_.below(50);
+                            catalog.services.edit([&](auto& all) {
+                                all.back().policy = policies[random_.below(8)];
+                                all.back().policy_revision = random_.below(50);
+                            });
                         }
                     }
                 }
-                catalog.raw = envelope::make_catalog_raw(catalog);
+                catalog.pack();
                 announce.catalogs.push_back(catalog);
             }
         }

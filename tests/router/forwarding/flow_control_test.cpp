@@ -3,6 +3,7 @@
 
 #include "envelope/announce.h"
 #include "envelope/hello.h"
+#include "tests/envelope/catalogs.h"
 #include "tests/router/peer.h"
 
 namespace jetway::router::testing {
@@ -63,9 +64,9 @@ public:
         if (cost != envelope::infinity) {
             said.routes = {{"b", 1, 0, 0}};
             envelope::Catalog catalog{
-                .machine_id = "b", .incarnation = 1, .revision = 1, .services = {}, .raw = {}};
-            catalog.services.push_back({services({"far"})[0], 1, envelope::Health::up});
-            catalog.raw = envelope::make_catalog_raw(catalog);
+                .machine_id = "b", .incarnation = 1, .revision = 1, .services = {}};
+            add_entry(catalog.services, {services({"far"})[0], 1, envelope::Health::up});
+            catalog.pack();
             said.catalogs = {catalog};
         }
         Bytes body;

@@ -1,6 +1,7 @@
 // What one router does with an envelope.
 #include <nlohmann/json.hpp>
 
+#include "tests/envelope/catalogs.h"
 #include "tests/router/mesh.h"
 
 namespace jetway::router::testing {
@@ -26,9 +27,9 @@ Bytes announce(const std::string& machine, const std::vector<std::string>& names
     catalog.incarnation = 1;
     catalog.revision = 1;
     for (std::size_t i = 0; i < names.size(); ++i) {
-        catalog.services.push_back({services({names[i]})[0], i + 1, envelope::Health::up});
+        add_entry(catalog.services, {services({names[i]})[0], i + 1, envelope::Health::up});
     }
-    catalog.raw = envelope::make_catalog_raw(catalog);
+    catalog.pack();
     said.digest = envelope::route_digest(said.routes[0]) + envelope::catalog_digest(machine, 1, 1);
     said.catalogs = {catalog};
     Bytes body;

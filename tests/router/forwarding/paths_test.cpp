@@ -18,8 +18,8 @@ struct PathsOfA {
         announce.routes = {{"b", 1, 0, 0}, {"c", 1, 1, 1}};
         for (const char* machine : {"b", "c"}) {
             envelope::Catalog catalog{
-                .machine_id = machine, .incarnation = 1, .revision = 1, .services = {}, .raw = {}};
-            catalog.raw = envelope::make_catalog_raw(catalog);
+                .machine_id = machine, .incarnation = 1, .revision = 1, .services = {}};
+            catalog.pack();
             announce.catalogs.push_back(catalog);
         }
         Bytes body;

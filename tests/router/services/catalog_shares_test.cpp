@@ -4,6 +4,7 @@
 
 #include "envelope/announce.h"
 #include "router/services/local_services.h"
+#include "tests/envelope/catalogs.h"
 
 namespace jetway::services::testing {
 
@@ -47,9 +48,9 @@ TEST_SUITE("services.catalog_shares") {
               envelope::ServiceEntry{"b", {}, std::string(512, 'v'), 65'535}}) {
             service.capabilities.resize(service.version.empty() ? 64 : 0, std::string(40, 'c'));
             envelope::Catalog catalog;
-            const std::size_t before = envelope::make_catalog_raw(catalog).size();
-            catalog.services.push_back({service, ~std::uint64_t{0}, envelope::Health::unhealthy});
-            const std::size_t takes = envelope::make_catalog_raw(catalog).size() - before;
+            const std::size_t before = catalog.size();
+            add_entry(catalog.services, {service, ~std::uint64_t{0}, envelope::Health::unhealthy});
+            const std::size_t takes = catalog.size() - before;
             CHECK(envelope::most_catalog_bytes(service) >= takes);
             CHECK(envelope::most_catalog_bytes(service) <= takes + 400);
         }

@@ -5,6 +5,7 @@
 #include <array>
 
 #include "router/table/catalog_changes.h"
+#include "tests/envelope/catalogs.h"
 #include "tests/router/asking.h"
 
 namespace jetway::router::testing {
@@ -151,11 +152,8 @@ private:
     }
 
     envelope::Catalog catalog(const std::string& machine) {
-        envelope::Catalog catalog{.machine_id = machine,
-                                  .incarnation = 1,
-                                  .revision = ++revision_,
-                                  .services = {},
-                                  .raw = {}};
+        envelope::Catalog catalog{
+            .machine_id = machine, .incarnation = 1, .revision = ++revision_, .services = {}};
         for (std::uint64_t i = 0; i < 5; ++i) {
             envelope::CatalogService entry;
             entry.service.name = name();
@@ -171,9 +169,9 @@ private:
                 entry.policy = policies[one_of(policies)];
                 entry.policy_revision = random_.below(9);
             }
-            catalog.services.push_back(entry);
+            add_entry(catalog.services, entry);
         }
-        catalog.raw = envelope::make_catalog_raw(catalog);
+        catalog.pack();
         return catalog;
     }
 
@@ -245,12 +243,14 @@ public:
         announce.incarnation = 1;
         announce.routes.push_back({.machine_id = "n", .sequence = 1, .cost = 0, .hops = 0});
         envelope::Catalog catalog{
-            .machine_id = "n", .incarnation = 1, .revision = ++revision, .services = {}, .raw = {}};
+            .machine_id = "n", .incarnation = 1, .revision = ++revision, .services = {}};
         for (std::size_t i = 0; i < 10'000; ++i) {
-            catalog.services.emplace_back().service.name = "s" + std::to_string(10'000 + i);
-            catalog.services.back().service.weight = i == changed ? 2 : 1;
+            envelope::CatalogService entry =
+                envelope::entry_named("s" + std::to_string(10'000 + i));
+            entry.service.weight = i == changed ? 2 : 1;
+            add_entry(catalog.services, entry);
         }
-        catalog.raw = envelope::make_catalog_raw(catalog);
+        catalog.pack();
         announce.catalogs.push_back(std::move(catalog));
         Bytes body;
         envelope::append_announce(body, announce);
@@ -310,8 +310,7 @@ TEST_SUITE("router.route_table") {
         const auto catalog = [](const std::vector<std::pair<std::string, std::uint64_t>>& entries) {
             envelope::Catalog made;
             for (const auto& [name, instance] : entries) {
-                made.services.emplace_back().service.name = name;
-                made.services.back().instance = instance;
+                add_entry(made.services, envelope::entry_named(name, instance));
             }
             return made;
         };

@@ -2,6 +2,7 @@
 #include <doctest/doctest.h>
 
 #include "router/topics/filter.h"
+#include "router/topics/filter_tree.h"
 #include "router/topics/publisher_sessions.h"
 #include "router/topics/rounds.h"
 #include "router/topics/store.h"
@@ -50,6 +51,27 @@ TEST_SUITE("router.topics") {
             CHECK_FALSE(is_filter(text));
         }
         CHECK_FALSE(is_topic("t/*"));
+    }
+
+    TEST_CASE("the tree offers every matching filter, and no short one that doesn't match") {
+        const std::vector<std::string> filters = {"t",     "t/**",   "t/a",
+                                                  "t/*",   "t/a/**", "t/*/b",
+                                                  "t/*/c", "t/a/b",  "t/1/2/3/4/5/6/7/8/9/*"};
+        FilterTree<std::string> tree;
+        for (const std::string& filter : filters) {
+            tree.at(filter).push_back(filter);
+        }
+        for (const char* topic : {"t", "t/a", "t/x", "t/a/b", "t/x/c", "t/1/2/3/4/5/6/7/8/9/10"}) {
+            std::multiset<std::string> offered;
+            tree.for_each_candidate(topic, [&](const std::string& one) { offered.insert(one); });
+            for (const std::string& filter : filters) {
+                CHECK(offered.count(filter) == (matches(filter, topic) ? 1 : 0));
+            }
+        }
+        for (const std::string& filter : filters) {
+            tree.erase(filter, filter);
+        }
+        CHECK(tree.empty());
     }
 
     TEST_CASE("only the heavy topic or publisher gives messages up, the oldest first") {

@@ -229,11 +229,11 @@ private:
 
     // Waits until a router has taken or refused the subscription, or the shutdown has ended it.
     std::optional<JetwayError> await_router(Lock& lock, std::uint32_t subscription) {
-        struct Outcome {
+        struct Verdict {
             bool is_done = false;
             std::optional<JetwayError> error = JetwayError("closed", "the client has been closed");
         };
-        const auto outcome = std::make_shared<Outcome>();  // the program's log function may throw
+        const auto outcome = std::make_shared<Verdict>();  // the program's log function may throw
         const auto done = [outcome](const auto& error) { *outcome = {true, error}; };
         const std::uint32_t id = topics_.sync({done, {}, subscription});
         wire_.flush();
