@@ -15,7 +15,7 @@ constexpr base::Duration distance_kept = std::chrono::minutes(10);
 // Stale announcements end with their link, long before this. Kept distances count as machines.
 constexpr base::Duration ephemeral_distance_kept = std::chrono::minutes(1);
 constexpr std::uint8_t most_doublings = 8;  // of request_repeat: up to 64 s
-constexpr int quick_asks = 1;  // without a sound route; then the interval doubles three times
+constexpr int quick_asks = 4;  // without a sound route; then the interval doubles three times
 constexpr std::uint8_t request_hops = 255;
 
 }  // namespace

@@ -85,7 +85,11 @@ Missed Reader::missed_before(const Stamp& stamp, Missed carried) {
         return carried;
     }
     if (stamp.previous <= start_.after) {
-        return 0;
+        // The reader's position says nothing about what was lost before it, as in a restart.
+        const std::uint64_t inherited = flow->store->inherited_serial;
+        return carried != 0 || (stamp.previous <= inherited && inherited < start_.after)
+                   ? missed_unknown
+                   : 0;
     }
     const bool is_owed_all = start_.after != 0 ? stamp.first > start_.after
                                                : (start_.at <= flow->store->began_at &&
@@ -102,7 +106,12 @@ void Reader::on_message(const MessagePtr& message, Missed missed) {
     missed = missed_before(message->stamp, missed);
     missed = may_follow_lost_count(*message) ? missed_unknown : missed;
     const bool is_first = add_missed(missed, 1) >= message->stamp.count;
-    outlet.queue.push(message, id, may_know_lost_counts_ && is_first ? missed_unknown : missed);
+    // A first message has a predecessor only if that is a value which was restored after a crash.
+    const bool follows_crash =
+        is_resumed_ && message->stamp.count == 1 && message->stamp.previous != 0;
+    outlet.queue.push(
+        message, id,
+        (may_know_lost_counts_ && is_first) || follows_crash ? missed_unknown : missed);
     outlet.wake();
 }
 

@@ -104,8 +104,13 @@ bool Queue::replace(const MessagePtr& message, ReaderId reader, Missed missed) {
         remove(gone, &QueueCounts::replaced);
     }
     const bool was_published = place == value && !place->message->is_repeat;
-    place->missed = add_missed(add_missed(place->missed, was_published ? 1 : 0), missed);
-    std::exchange(place->message, message)->release(queue_entry_bytes);
+    const Stamp& waiting = place->message->stamp;
+    const bool is_same = was_published && message->is_repeat &&
+                         waiting.first == message->stamp.first &&
+                         waiting.count == message->stamp.count;
+    place->missed =
+        add_missed(add_missed(place->missed, was_published && !is_same ? 1 : 0), missed);
+    (is_same ? message : std::exchange(place->message, message))->release(queue_entry_bytes);
     count(&QueueCounts::replaced);
     return true;
 }

@@ -38,7 +38,7 @@ RemoteFlow::RemoteFlow(Sources& sources, const Interest& wanted, const Start& st
     if (!wanted.is_latest && start.incarnation == incarnation && start.after != 0) {
         store->log.lost_serial = highest_serial_ = start.after;
         store->log.lost_at = context_.now;
-    } else if (continues(start)) {
+    } else if (start.after >= lasting_serial_min) {
         restart_gap_ = {start.after, 0};
     }
 }

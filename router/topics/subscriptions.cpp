@@ -34,7 +34,7 @@ public:
 
     const std::string& filter() const { return request_.filter; }
     bool takes_rounds() const { return request_.is_latest && request_.takes_rounds; }
-    bool has_shown() const { return !request_.shown.empty(); }
+    bool has_shown() const { return checked_.size() < request_.shown.size(); }
     Connection& client() const { return *context_.connections.find(key_.first); }
 
     void join(const std::string& source) {
@@ -192,14 +192,17 @@ private:
 
     // Reports the values that have ended while the client was away.
     void check_shown() {
-        std::erase_if(request_.shown, [this](const auto& shown) {
+        for (const auto& shown : request_.shown) {
             const auto joined = by_source_.find(shown.first);
             const Reader* reader =
                 joined != by_source_.end() ? find_reader(joined->second) : nullptr;
             if (reader != nullptr && reader->flow->horizon == 0 &&
                 context_.gossip.selected(shown.first) != nullptr &&
                 all_.sources_.listings().contains({place_->first, shown.first})) {
-                return false;
+                continue;
+            }
+            if (!checked_.insert(shown.first).second) {
+                continue;
             }
             const auto origin =
                 std::make_shared<const Origin>(Origin{shown.first, 0, holder_.owner});
@@ -214,8 +217,7 @@ private:
                                id, 0);
                 }
             }
-            return true;
-        });
+        }
     }
 
     Subscriptions& all_;
@@ -229,6 +231,7 @@ private:
     ReaderId reader_count_ = 0;
     std::int64_t credit_ = 0;
     Rounds rounds_;
+    std::set<std::string> checked_;  // the sources in `shown` whose gone values are reported
     bool has_ended_ = false;
 };
 
