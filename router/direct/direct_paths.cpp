@@ -47,6 +47,11 @@ Refused DirectPaths::why_not(const std::string& machine) const {
     if (options.known_neighbours && std::ranges::count(*options.known_neighbours, machine) == 0) {
         return options.machine + " has `unknown_neighbours: refuse`";
     }
+    if (const Neighbour* link = of_.peering.neighbours().to(machine);
+        link != nullptr && link->is_flapping && link->penalty > 0) {
+        return "the link between " + options.machine + " and " + machine +
+               " flaps, and a direct one would take the same path";
+    }
     const std::optional<gossip::Gossip::MachineView> view = of_.gossip.find(machine);
     if (!view || view->selected == nullptr || view->catalog == nullptr) {
         return options.machine + " has no route to " + machine;

@@ -253,12 +253,10 @@ public:
         return std::find(forgotten_.begin(), forgotten_.end(), Hash()(service)) != forgotten_.end();
     }
     // The next router of this machine takes those over.
-    std::vector<std::size_t> forgotten() const {
-        return {forgotten_.begin(), forgotten_.begin() + static_cast<std::ptrdiff_t>(std::min(
-                                                             forgotten_count_, forgotten_.size()))};
-    }
+    const std::vector<std::size_t>& forgotten() const { return forgotten_; }
     void note_forgotten(std::size_t hash) {
-        forgotten_[forgotten_count_++ % forgotten_.size()] = hash;
+        forgotten_.resize(std::min(forgotten_count_ + 1, forgotten_max));
+        forgotten_[forgotten_count_++ % forgotten_max] = hash;
     }
     // A command or mesh.yml can give a policy to a service that no machine lists.
     const services::Policy* declared_policy(std::string_view service) const;
@@ -349,7 +347,8 @@ private:
     const services::Deployment* deployment_ = nullptr;  // for its shared policies
     std::uint64_t policy_rules_version_ = 0;
     std::vector<Pending> pending_;
-    std::array<std::size_t, 256> forgotten_{};  // hashes of names, in a ring
+    static constexpr std::size_t forgotten_max = 16'384;
+    std::vector<std::size_t> forgotten_;  // hashes of names, in a ring
     std::size_t forgotten_count_ = 0;
     std::map<std::string, std::set<std::string>, std::less<>>
         domains_;  // the services that want it
