@@ -13,8 +13,28 @@ endif()
 
 set(CMAKE_CXX_FLAGS_RELEASE "-O2 -DNDEBUG")
 
-option(JETWAY_TESTS "build the tests" ON)
-option(JETWAY_BENCH "build the benchmarks" ON)
+# In another project, as with FetchContent, only what that links is built. Without the router's libraries, only the
+# C++ client is there.
+if(NOT PROJECT_IS_TOP_LEVEL)
+  set_property(DIRECTORY PROPERTY EXCLUDE_FROM_ALL ON)
+  find_package(PkgConfig QUIET)
+  find_package(nlohmann_json QUIET)
+  find_package(CLI11 QUIET)
+  find_package(spdlog QUIET)
+  if(PKG_CONFIG_FOUND)
+    pkg_check_modules(router_libraries QUIET libcrypto libssl libcares libuv yaml-cpp libedit)
+    pkg_check_modules(LLHTTP QUIET libllhttp)
+  endif()
+  if(NOT (router_libraries_FOUND AND nlohmann_json_FOUND AND CLI11_FOUND AND spdlog_FOUND AND
+          (LLHTTP_FOUND OR LLHTTP_SOURCES OR EXISTS /usr/share/llhttp/llhttp.c)))
+    message(STATUS "Jetway: only the C++ client, because the router lacks libraries (see scripts/setup --build)")
+    add_subdirectory(clients/cpp)
+    return()
+  endif()
+endif()
+
+option(JETWAY_TESTS "build the tests" ${PROJECT_IS_TOP_LEVEL})
+option(JETWAY_BENCH "build the benchmarks" ${PROJECT_IS_TOP_LEVEL})
 option(JETWAY_FUZZ "build the fuzz targets, which takes clang, and no other tests" OFF)
 option(JETWAY_STATIC "link the libraries into the program, so that it can be copied to other machines" OFF)
 option(JETWAY_SMALL "optimize rarely used code for size, as the packages do; that takes longer to build" OFF)

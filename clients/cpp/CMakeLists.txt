@@ -1,10 +1,11 @@
-# Jetway's C++ client: headers only. This folder configures alone, without the router:
+# Jetway's C++ client: jetway::client is header-only, and jetway::compiled is a static library. This folder configures alone, without the router:
 #
 #     cmake -S clients/cpp -B build && cmake --build build && cmake --install build
 cmake_minimum_required(VERSION 3.14)
 project(jetway-client VERSION 0.6.0 LANGUAGES CXX)
 
-option(JETWAY_CLIENT_EXAMPLES "build the examples" ON)
+string(COMPARE EQUAL "${CMAKE_SOURCE_DIR}" "${CMAKE_CURRENT_SOURCE_DIR}" is_alone)
+option(JETWAY_CLIENT_EXAMPLES "build the examples" ${is_alone})
 option(JETWAY_CLIENT_TESTS "build the client's tests, which need doctest" OFF)
 option(JETWAY_CLIENT_CONFORMANCE "build the driver of clients/conformance, which needs nlohmann-json" OFF)
 set(JETWAY_CLIENT_SANITIZE "" CACHE STRING "sanitizers for the tests and the driver, as -fsanitize= has them")
@@ -17,6 +18,17 @@ target_compile_features(jetway-client INTERFACE cxx_std_17)
 target_link_libraries(jetway-client INTERFACE Threads::Threads)
 target_include_directories(jetway-client INTERFACE
   $<BUILD_INTERFACE:${CMAKE_CURRENT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
+
+add_library(jetway-compiled STATIC jetway.cpp)
+add_library(jetway::compiled ALIAS jetway-compiled)
+set_target_properties(jetway-compiled PROPERTIES OUTPUT_NAME jetway POSITION_INDEPENDENT_CODE ON)
+target_compile_definitions(jetway-compiled PUBLIC JETWAY_COMPILED_LIB)
+target_link_libraries(jetway-compiled PUBLIC jetway-client)
+if(NOT is_alone)
+  set_target_properties(jetway-compiled PROPERTIES EXCLUDE_FROM_ALL ON)
+elseif(NOT CMAKE_BUILD_TYPE)
+  target_compile_options(jetway-compiled PRIVATE -O2)
+endif()
 
 function(jetway_client_program name)
   add_executable(${name} ${ARGN})
@@ -38,6 +50,7 @@ endfunction()
 if(JETWAY_CLIENT_EXAMPLES)
   foreach(example service request own_loop)
     jetway_client_program(jetway-example-${example} examples/${example}.cpp)
+    target_link_libraries(jetway-example-${example} PRIVATE jetway::compiled)
   endforeach()
 endif()
 
@@ -54,7 +67,7 @@ if(JETWAY_CLIENT_CONFORMANCE)
 endif()
 
 # The router's own build installs nothing of the client.
-if(CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR)
+if(is_alone)
   include(GNUInstallDirs)
   include(CMakePackageConfigHelpers)
   set(package ${CMAKE_INSTALL_DATADIR}/cmake/jetway)
@@ -63,8 +76,13 @@ if(CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR)
   install(EXPORT jetway NAMESPACE jetway:: FILE jetwayTargets.cmake DESTINATION ${package})
   # Programs of earlier releases keep working, so this one also satisfies find_package(jetway 0.1).
   write_basic_package_version_file(jetwayConfigVersion.cmake COMPATIBILITY AnyNewerVersion ARCH_INDEPENDENT)
-  install(FILES cmake/jetwayConfig.cmake ${CMAKE_CURRENT_BINARY_DIR}/jetwayConfigVersion.cmake
+  # Without a build, only the headers are installed.
+  install(FILES $<TARGET_FILE:jetway-compiled> DESTINATION ${CMAKE_INSTALL_LIBDIR} OPTIONAL)
+  configure_file(cmake/jetwayConfig.cmake.in jetwayConfig.cmake @ONLY)
+  install(FILES ${CMAKE_CURRENT_BINARY_DIR}/jetwayConfig.cmake ${CMAKE_CURRENT_BINARY_DIR}/jetwayConfigVersion.cmake
           DESTINATION ${package})
-  configure_file(cmake/jetway.pc.in jetway.pc @ONLY)
-  install(FILES ${CMAKE_CURRENT_BINARY_DIR}/jetway.pc DESTINATION ${CMAKE_INSTALL_DATADIR}/pkgconfig)
+  foreach(file jetway.pc jetway-compiled.pc)
+    configure_file(cmake/${file}.in ${file} @ONLY)
+    install(FILES ${CMAKE_CURRENT_BINARY_DIR}/${file} DESTINATION ${CMAKE_INSTALL_DATADIR}/pkgconfig)
+  endforeach()
 endif()

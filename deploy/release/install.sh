@@ -57,9 +57,8 @@ upgrade_packages() {
     work=$(mktemp -d)
     chmod 755 "$work"  # apt reads as another user
     fetch "jetway_.*_$(dpkg --print-architecture).deb"
-    for package in python3-jetway libjetway-dev; do
-        if has_package $package; then fetch "${package}_.*.deb"; fi
-    done
+    if has_package python3-jetway; then fetch "python3-jetway_.*.deb"; fi
+    if has_package libjetway-dev; then fetch "libjetway-dev_.*_\(all\|$(dpkg --print-architecture)\).deb"; fi
     apt-get install --yes --no-install-recommends -o Dpkg::Options::=--force-confold "$work"/*.deb
 }
 

@@ -1,7 +1,7 @@
 // Frames: the pieces that a connection to the router carries. docs/protocol.md describes them.
 
 import { JetwayError } from "./error.js";
-import { allocate, encode } from "./msgpack.js";
+import { allocateUnfilled, encode, prepend } from "./msgpack.js";
 
 export const HELLO = 1;
 export const ENVELOPE = 2;
@@ -81,10 +81,7 @@ export function plainEnvelope(destination: string, data: Uint8Array): Uint8Array
   if (destination !== latest.destination) {
     latest = { destination, head: frame(ENVELOPE, { destination, data: null }).subarray(0, -1) };
   }
-  const bytes = allocate(latest.head.length + data.length);
-  bytes.set(latest.head);
-  bytes.set(data, latest.head.length);
-  return withLength(bytes);
+  return withLength(prepend(latest.head, data));
 }
 
 /** Cuts the bytes of a connection into frames. */
@@ -150,7 +147,7 @@ export class FrameReader {
 }
 
 export function join(pieces: readonly Uint8Array[], size = pieces.reduce((sum, piece) => sum + piece.length, 0)): Uint8Array {
-  const all = new Uint8Array(size);
+  const all = allocateUnfilled(size);
   let at = 0;
   for (const piece of pieces) {
     all.set(piece, at);

@@ -45,12 +45,44 @@ export function encode(value: unknown, reserved = 0, loneSurrogates: LoneSurroga
     packed.set(value, 2);
     return packed;
   }
+  if (value instanceof Uint8Array && value.length > LONG && value.length < 2 ** 32 && reserved === 0) {
+    const packed = allocateUnfilled(HEAD_ROOM + 5 + value.length).subarray(HEAD_ROOM);
+    packed[0] = 0xc6;
+    new DataView(packed.buffer).setUint32(HEAD_ROOM + 1, value.length);
+    packed.set(value, 5);
+    withHeadRoom.add(packed);
+    return packed;
+  }
   const writer = spare ?? new Writer();
   spare = undefined; // a toJSON() may come here again
   writer.loneSurrogates = loneSurrogates;
   const bytes = writer.write(value, reserved);
   spare = writer;
   return bytes;
+}
+
+/** Beyond so many bytes, a copy costs more than the code that avoids it. */
+export const LONG = 0xffff;
+const HEAD_ROOM = 512;
+const withHeadRoom = new WeakSet<Uint8Array>();
+
+/** `head` and then `data`. The first time, long bytes from encode() need no copy for that. */
+export function prepend(head: Uint8Array, data: Uint8Array): Uint8Array {
+  const fits = data.length > LONG && head.length <= HEAD_ROOM && withHeadRoom.delete(data);
+  const bytes = fits ? new Uint8Array(data.buffer, HEAD_ROOM - head.length) : allocate(head.length + data.length);
+  bytes.set(head);
+  if (!fits) {
+    bytes.set(data, head.length);
+  }
+  return bytes;
+}
+
+const nodeBuffer = (globalThis as { Buffer?: { allocUnsafeSlow?(size: number): Uint8Array } }).Buffer;
+
+/** So many bytes in a buffer of their own. The caller must overwrite all that anybody will read. */
+export function allocateUnfilled(size: number): Uint8Array {
+  const unfilled = size > LONG ? nodeBuffer?.allocUnsafeSlow?.(size) : undefined;
+  return unfilled?.buffer.byteLength === size ? new Uint8Array(unfilled.buffer) : new Uint8Array(size);
 }
 
 let lender: Writer | undefined;

@@ -20,7 +20,7 @@ import {
 } from "./frames.js";
 import type { Job, Service } from "./inbox.js";
 import { ANSWER_WAITS, type Call, type Message } from "./message.js";
-import { decode, Packed } from "./msgpack.js";
+import { decode, LONG, Packed } from "./msgpack.js";
 import { readReturned, type ReturnBody } from "./returned.js";
 import { type Answer, INBOX_FULL, Services, TO_LEAVE } from "./services.js";
 import { Topics } from "./topics.js";
@@ -234,8 +234,13 @@ export class Protocol extends Connection {
     let size = 0;
     const fits = (more: number) => size === 0 || size + more <= MOST_AT_ONCE;
     const take = (bytes: Uint8Array) => {
-      size += bytes.length;
-      pieces.push(bytes);
+      if (size > LONG && pieces.length === 1 && kindOf(bytes) === PING) {
+        this.urgent.unshift(bytes); // so the long envelope before it needn't be copied
+        size = Infinity;
+      } else {
+        size += bytes.length;
+        pieces.push(bytes);
+      }
     };
     if (!this.discards.isEmpty && this.phase === "up" && !this.session.isStopping) {
       this.#reportDiscards();
@@ -246,7 +251,7 @@ export class Protocol extends Connection {
     if (this.phase === "up" && this.urgent.length === 0 && !this.session.isStopping) {
       this.#calls.writeReady(fits, take, now);
     }
-    return size > 0 ? join(pieces, size) : undefined;
+    return pieces.length === 1 && size > LONG ? pieces[0] : size > 0 ? join(pieces, size) : undefined;
   }
 
   /** The operating system has all that next() returned. */

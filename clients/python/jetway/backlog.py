@@ -59,6 +59,14 @@ class Backlog(Generic[Job]):
             self.aside.setdefault(job.envelope.source, deque()).append(job)
         return None
 
+    def pop_many(self, count: int) -> list[Job]:
+        """The first jobs, while none is set aside."""
+        take = self._queue.popleft
+        jobs = [take() for _ in range(count)]
+        self.count -= count
+        self.size -= sum([job.size for job in jobs])
+        return jobs
+
     def remove(self, job: Job) -> None:
         jobs = self.aside.get(job.envelope.source)
         (jobs if jobs and job in jobs else self._queue).remove(job)

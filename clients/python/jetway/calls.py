@@ -108,7 +108,8 @@ class Calls:
 
     def adopt(self, call: Call) -> None:
         self.count += 1
-        self._connection.at(call.deadline, self.expired, call)
+        if call.deadline != FOREVER:
+            self._connection.at(call.deadline, self.expired, call)
         if call.kind is REQUEST:
             self.asked[call.number] = call
         self.writing.append(call)

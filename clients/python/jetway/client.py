@@ -143,6 +143,13 @@ class Client:
         With `reply_to`, the answer goes to that service. `id` comes back in its `in_reply_to`.
         """
         engine = self.engine()
+        if id is None and not (reply_to or headers) and trace.current.get() is None:
+            sent = engine.send_at_once(destination, data, self.timeout if timeout is None else timeout)
+            if sent is True:
+                return
+            if sent is not False:
+                await self._end(sent, sent.waiter)
+                return
         waiter = engine.loop.create_future()
         now = time.monotonic()
         call = engine.core.send(destination, data, reply_to, id, trace.outgoing(headers), now,

@@ -18,17 +18,18 @@ import traceback
 import weakref
 from collections import deque
 from types import AsyncGeneratorType, GeneratorType
-from typing import Any, Awaitable, Callable, Deque, Dict, List, NamedTuple, Optional, Sequence, Set, Tuple, cast
+from typing import Any, Awaitable, Callable, Deque, Dict, List, NamedTuple, Optional, Sequence, Set, Tuple, Union, cast
 
 from . import forks, trace
 from .channel import Channel
 from .defaults import own_values
 from .find_router import Address, local_router, tls_of_environment
 from .lease import Lease
-from .messages import cancellation_of, error_fields, explain, trace_of
+from .messages import LONG_SIZE, cancellation_of, error_fields, explain, trace_of
 from .protocol import (Call, Cancelled, Connected, Envelope, Failed, GiveUp, HangUp, JetwayError, Job, Note, Problem,
                        Protocol)
 from .records import OF_TOPICS, Service, is_one_way
+from .runs import FOLLOWERS_MAX, Run, SharedTask
 from .subscriber import Message, Subscriber
 from .tasks import start_task, with_timeout
 from .unsettled import Failures
@@ -74,6 +75,8 @@ class Engine:
         self.lending: Optional[Lending] = None  # only for the blocking client
         self.last_flush: Optional[asyncio.Task[None]] = None  # only for the other one, once it has published
         self._tasks: Dict[Job, asyncio.Task[None]] = {}
+        self._runs: List[Run] = []      # they have not ended
+        self._runs_timer: Optional[asyncio.TimerHandle] = None
         self.deliveries: Set[asyncio.Task[None]] = set()  # each calls the callback of one subscription
         self._in_callback: Set[Any] = set()  # those of them for which a shutdown waits
         self.core.is_needed = lambda: bool(self._in_callback)
@@ -112,8 +115,10 @@ class Engine:
             return trace.within(None, self.proceed)
         core = self.core
         lending = self.lending
-        if lending is not None:
-            lending.take_back()
+        if self._corked and lending is None and not core.events and not core.closed:
+            return  # _uncork() comes in the next turn
+        if self._runs or lending is not None:
+            self.take_back()
         has_ended_work = self._has_finished_job
         self._has_finished_job = False
         while True:
@@ -163,8 +168,43 @@ class Engine:
             self.core.written(time.monotonic())
 
     def take_back(self) -> None:
+        """Ends the lease and all runs. Call it before the core is used, and proceed() afterwards."""
         if self.lending is not None:
             self.lending.take_back()
+        while self._runs:
+            run = self._runs.pop()
+            if count := run.end():
+                task = self._tasks.pop(run.job)
+                run.job = self.core.advance(run.job, count, time.monotonic())
+                self._tasks[run.job] = task
+
+    def send_at_once(self, destination: str, data: Any, timeout: float) -> Union[bool, Call]:
+        """Returns True if the operating system has the message, False if it must take the usual way, or its call."""
+        stream, core = self._stream, self.core
+        if stream is None or stream.stalled or self._corked or self.is_inherited or core.events:
+            return False
+        parts = core.plain_message(destination, data)
+        if parts is None:
+            return False
+        transport, (head, body) = stream.transport, parts
+        if len(body) > LONG_SIZE:
+            transport.write(head)
+            transport.write(memoryview(body))
+        else:
+            transport.write(head + body)
+        if stream.stalled or transport.is_closing():
+            call = core.keep_plain(body, time.monotonic() + timeout, self.loop.create_future())
+            if transport.is_closing():
+                self.lose(stream, "the router closed it", unsent=True)
+            return call
+        core.keep_plain(body)
+        if core.session.is_ping_due:
+            self.proceed()
+        self._writes += 1
+        if self._writes % MOST_WRITES == 0:
+            self._corked = True
+            self.loop.call_soon(trace.within, None, self._uncork)
+        return True
 
     def unsubscribe(self, subscriber: Subscriber) -> None:
         if not self.is_inherited:
@@ -280,6 +320,7 @@ class Engine:
 
     def opened(self, stream: _Stream) -> None:
         self._stream = stream
+        self.take_back()
         self.core.connected(time.monotonic())
         self.proceed()
 
@@ -297,19 +338,19 @@ class Engine:
         self._pause.set_result(self.core.lost(reason, time.monotonic(), unsent))
         self.proceed()
 
-    def _write(self) -> None:
+    def _write(self, is_urgent: bool = False) -> None:
         stream = self._stream
-        if self._corked or stream is None or stream.stalled:
+        if (self._corked and not is_urgent) or stream is None or stream.stalled:
             return
         now = time.monotonic()
         data = self.core.take(now)
         if not data:
             return
         self._writes += 1
-        if self.core.crowded or self._writes % MOST_WRITES == 0:
+        if not is_urgent and (self.core.crowded or self._writes % MOST_WRITES == 0):
             self._corked = True
             self.loop.call_soon(self._uncork)
-        stream.transport.write(data)
+        stream.transport.write(memoryview(data) if len(data) > LONG_SIZE else data)
         if stream.transport.is_closing():  # the operating system has refused it
             self.lose(stream, "the router closed it", unsent=True)
             return
@@ -372,35 +413,88 @@ class Engine:
         return self.core.serve(name, function, entry, concurrency, deadline, waiter)
 
     async def _handle(self, job: Job, running: Optional[asyncio.Future[Tuple[Any, Any]]]) -> None:
-        function, envelope = job.service.handler, job.envelope
-        result, problem, timer = None, None, None
-        trace.enter(trace_of(envelope))
-        try:
-            if hasattr(envelope, "_ticket"):
-                await self._answer_stream(self, job, lambda asked: self._run(function, asked),
-                                          lambda error: self._error_of(job, error), lambda: self._interrupt(job))
+        """Runs the job's handler, and with a backlog also those of the jobs that follow at once."""
+        service, function = job.service, job.service.handler
+        shared = None
+        if (service.waiting.count and function.on_loop and not function.interrupt and service.concurrency == 1 and
+                SharedTask.is_possible(self.loop)):
+            shared = SharedTask(self._tasks[job])
+        while True:
+            envelope = job.envelope
+            result, problem, timer, run = None, None, None, None
+            trace.enter(trace_of(envelope))
+            try:
+                if hasattr(envelope, "_ticket"):
+                    shared = None
+                    await self._answer_stream(self, job, lambda asked: self._run(function, asked),
+                                              lambda error: self._error_of(job, error), lambda: self._interrupt(job))
+                    return
+                if function.interrupt:
+                    cancellation = cancellation_of(envelope)
+                    if cancellation:
+                        raise JetwayError("cancelled", "it has not started")
+                    if cancellation.deadline is not None:
+                        timer = self.loop.call_later(cancellation.deadline - time.monotonic(), self._interrupt, job)
+                elif shared is not None or (service.waiting.count and running is None and not function.on_loop):
+                    run = self._begin_run(job)
+                try:
+                    result = await (self._run(function, envelope, running) if run is None else
+                                    run.on_loop(envelope, shared) if shared is not None else
+                                    self._run(function._replace(function=run.in_thread), envelope))
+                finally:
+                    if self._runs:
+                        self.take_back()
+                    job = job if run is None else run.job
+                if isinstance(result, (GeneratorType, AsyncGeneratorType)):
+                    raise JetwayError("unsupported", f"{service.name} answers in parts: use a streamed call")
+            except BaseException as error:  # also CancelledError: whoever asked must hear of it
+                problem, shared = self._error_of(job, error), None
+                if isinstance(error, (KeyboardInterrupt, SystemExit)) and function.on_loop and in_main_thread():
+                    self._tasks[job].add_done_callback(lambda task: task.exception())  # it is logged already
+                    raise  # this ends the program
+            finally:
+                if timer is not None:
+                    timer.cancel()
+                following = self._finish(job, result, problem, shared)
+            if following is None:
                 return
-            if function.interrupt:
-                cancellation = cancellation_of(envelope)
-                if cancellation:
-                    raise JetwayError("cancelled", "it has not started")
-                if cancellation.deadline is not None:
-                    timer = self.loop.call_later(cancellation.deadline - time.monotonic(), self._interrupt, job)
-            result = await self._run(function, envelope, running)
-            if isinstance(result, (GeneratorType, AsyncGeneratorType)):
-                raise JetwayError("unsupported", f"{job.service.name} answers in parts: use a streamed call")
-        except BaseException as error:  # also CancelledError: whoever asked must hear of it
-            problem = self._error_of(job, error)
-            if isinstance(error, (KeyboardInterrupt, SystemExit)) and function.on_loop and in_main_thread():
-                self._tasks[job].add_done_callback(lambda task: task.exception())  # it is logged already
-                raise  # this ends the program
-        finally:
-            if timer is not None:
-                timer.cancel()
-            self._job_channels.pop(self._tasks.pop(job), None)
-            self.core.finish(job, time.monotonic(), result, problem)
-            self._has_finished_job = True
-            self.proceed()
+            job = following
+
+    def _begin_run(self, job: Job) -> Run:
+        if self._runs:  # their followers have used some of the same room
+            self.take_back()
+        followers = self.core.followers_of(job, FOLLOWERS_MAX)
+        run = Run(job, followers)
+        if followers:
+            self._runs.append(run)
+            if self._runs_timer is None:  # the router must hear of the finished ones, however long the next one takes
+                self._runs_timer = self.loop.call_later(CHECK_INTERVAL, self._check_runs)
+        return run
+
+    def _check_runs(self) -> None:
+        self._runs_timer = None
+        self.proceed()
+
+    def _finish(self, job: Job, result: Any, problem: Optional[JetwayError],
+                shared: Optional[SharedTask]) -> Optional[Job]:
+        """Returns the next job of the same service, if the same task is to handle it."""
+        if self._runs:
+            self.take_back()
+        core, now = self.core, time.monotonic()
+        goes_on = shared is not None and now < shared.until and not shared.is_known() and not self.is_inherited
+        task = self._tasks.pop(job)
+        self._job_channels.pop(task, None)
+        core.finish(job, now, result, problem)
+        if goes_on and trace.current.get() is None:
+            self._write(is_urgent=True)  # an answer doesn't wait for the next handler
+            following = core.events[0] if len(core.events) == 1 else None
+            if type(following) is Job and following.service is job.service and not hasattr(following.envelope, "_ticket"):
+                core.events.clear()
+                self._tasks[following] = task
+                return following
+        self._has_finished_job = True
+        self.proceed()
+        return None
 
     def is_in_handler(self) -> bool:
         return asyncio.current_task() in self._tasks.values() or asyncio.current_task() in self._in_callback
@@ -452,6 +546,7 @@ class Engine:
             self._log(logging.WARNING, "blocked", f"nothing else could run for {late:.1f} s, not even answers to the "
                       f"router. If that was the handler of {self._latest.name}: {advice}")
         for job in [job for job, task in self._tasks.items() if task.done()]:  # cancelled before its first step
+            self.take_back()
             del self._tasks[job]
             self.core.finish(job, time.monotonic(), None, JetwayError("failed", "CancelledError"))
             self.proceed()
@@ -663,7 +758,8 @@ class _Stream(asyncio.BufferedProtocol):
 
     def buffer_updated(self, count: int) -> None:
         engine = self._engine
-        engine.core.received(bytes(self._buffer[:count]), time.monotonic())
+        engine.take_back()
+        engine.core.received(cast(bytes, self._buffer[:count]), time.monotonic())
         engine.proceed()
 
     def read_rest(self) -> None:
@@ -685,6 +781,7 @@ class _Stream(asyncio.BufferedProtocol):
 
     def resume_writing(self) -> None:
         self.stalled = False
+        self._engine.take_back()
         self._engine.core.written(time.monotonic())
         self._engine.proceed()
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
+from .messages import new_tuple
 from .unsettled import FAILED, RELEASED
 
 REPORT_INTERVAL = 0.01  # seconds
@@ -72,7 +73,7 @@ class Flows:
             flow, number = place
             flow.received, flow.used_at = number, now
             flow.unfinished += 1
-            self._next = Place(flow, number + 1)
+            self._next = new_tuple(Place, (flow, number + 1))
         return place
 
     def begin(self, place: Place, is_out_of_turn: bool) -> None:
@@ -81,6 +82,19 @@ class Flows:
         self._begun += 1
         if self.is_on and (self._begun > self._ahead or is_out_of_turn):
             self.is_due = self.holds = True
+
+    @property
+    def room(self) -> int:
+        """How many more messages may begin before the router must hear of them."""
+        return 0 if self.holds else self._ahead - self._begun if self.is_on else AHEAD_MAX
+
+    def pass_through(self, places: list[Place]) -> None:
+        """The same as begin() and finish() for each, within `room`."""
+        changed = self._changed
+        for flow, number in places:
+            flow.begun, changed[flow] = number, None
+            flow.unfinished -= 1
+        self._begun += len(places)
 
     def finish(self, place: Place, kind: int = 0, error: dict[str, Any] | None = None) -> None:
         flow, number = place

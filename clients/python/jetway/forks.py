@@ -54,6 +54,11 @@ class DaemonThread(threading.Thread):
         return self is not threading.main_thread()
 
 
+def generation() -> int:
+    """It grows in a forked child."""
+    return _generation
+
+
 class ChildExits:
     """A child that is forked inside this `with` block exits at its end. The client's own code is for the parent."""
 

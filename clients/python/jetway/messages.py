@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 import struct
+import threading
 from dataclasses import dataclass, field
-from typing import Any, Dict, Iterator, NamedTuple, Optional
+from typing import Any, Callable, Dict, Iterator, NamedTuple, Optional
 
 import msgpack
 
@@ -20,6 +21,7 @@ POSSIBLE_DUPLICATE, SETTLES = 4, 128  # flags
 HEADER = struct.Struct(">IBBBB")  # length, kind, flags, hops, size of the pin
 AFTER_LENGTH = HEADER.size - 4    # `length` counts what follows itself
 MAX_FRAME = 16 << 20              # until the router has said what it takes
+LONG_SIZE = 64 << 10              # beyond it, a copy costs more than the code that avoids it
 DETAIL_SIZE_MAX = 4096
 NIL = b"\xc0"
 DATA_KEY = b"\xa4data"
@@ -28,6 +30,9 @@ ANSWERS_KEY = "jetway:answers"    # in a hairpin's answer: the place of the hair
 MAP_HEADER = "jetway:map"
 NOT_RUN_CODES = ("no-route", "no-instance", "no-router", "overloaded", "forbidden", "forbidden-source", "too-large",
                  "bad-envelope", "hop-limit", "unsupported", "closed")  # without `begun`, they promise a safe retry
+
+_making_cancellation = threading.RLock()
+new_tuple = tuple.__new__  # makes a NamedTuple in a third of the time
 
 
 class JetwayError(Exception):
@@ -197,7 +202,11 @@ def _call_id(envelope: Envelope) -> str:
 def cancellation_of(envelope: Envelope) -> Cancellation:
     """The client's own view, whatever a handler assigns to `cancelled` and `deadline`."""
     cancellation: Optional[Cancellation] = getattr(envelope, "_cancelled", None)
-    return Cancellation() if cancellation is None else cancellation
+    if cancellation is None:
+        with _making_cancellation:
+            context: Any = envelope
+            cancellation = context._cancelled = getattr(envelope, "_cancelled", Cancellation())
+    return cancellation
 
 
 def trace_of(envelope: Envelope) -> trace.Trace:
@@ -245,10 +254,11 @@ def frame(kind: int, body: bytes, flags: int = 0, hops: int = 0) -> bytes:
 
 
 class FrameReader:
-    """Cuts a stream of bytes into frames."""
+    """Cuts a stream of bytes into frames. With `has_views`, the body of a long envelope is a memoryview."""
 
-    def __init__(self, max_frame: int = MAX_FRAME) -> None:
+    def __init__(self, max_frame: int = MAX_FRAME, has_views: bool = False) -> None:
         self.max_frame = max_frame
+        self._has_views = has_views
         self._partial = bytearray()
         self._needed = 0  # bytes that `_partial` must have before it is worth a look
 
@@ -259,27 +269,44 @@ class FrameReader:
     def read(self, data: bytes) -> Iterator[Frame]:
         """Yields the frames that these bytes complete. Raises JetwayError `bad-frame` or `too-large`."""
         if self._partial:
-            self._partial += data
-            if len(self._partial) < self._needed:
+            missing = self._needed - len(self._partial)
+            if len(data) < missing:
+                self._partial += data
                 return
-            data = bytes(self._partial)
-            self._partial.clear()
-        at, end = 0, len(data)
-        while True:
-            self._needed = HEADER.size
-            if end - at < HEADER.size:
-                break
-            length, kind, flags, hops, pin = HEADER.unpack_from(data, at)
+            if self._has_views and self._needed > LONG_SIZE and self._partial[4] == ENVELOPE:
+                whole, self._partial = self._partial, bytearray()
+                whole += data[:missing]
+                body: Any = memoryview(whole)[HEADER.size + whole[7]:]
+                yield Frame(ENVELOPE, whole[5], whole[6], body)
+                data = data[missing:]
+            else:
+                data = b"".join((self._partial, data))
+                self._partial.clear()
+        data = bytes(data)  # a caller may pass a view of its buffer
+        at, end, header_size, unpack_header = 0, len(data), HEADER.size, HEADER.unpack_from
+        while end - at >= header_size:
+            length, kind, flags, hops, pin = unpack_header(data, at)
             if length <= AFTER_LENGTH + pin:
                 raise JetwayError("bad-frame", f"a frame of length {length} with a pin of {pin} bytes has no body")
             if length > self.max_frame:
                 raise JetwayError("too-large", f"a frame of {length} bytes; at most {self.max_frame} are allowed")
-            self._needed = 4 + length
-            if end - at < self._needed:
+            behind = at + 4 + length
+            if behind > end:
+                self._needed = 4 + length
                 break
-            yield Frame(kind, flags, hops, data[at + HEADER.size + pin:at + self._needed])
-            at += self._needed
-        self._partial += data[at:]
+            yield new_tuple(Frame, (kind, flags, hops, data[at + header_size + pin:behind]))
+            at = behind
+        else:
+            self._needed = header_size
+        if at < end:
+            self._partial += memoryview(data)[at:]
+
+
+def pack_data(pack: Callable[[Any], bytes], data: Any) -> bytes:
+    """msgpack would copy long bytes twice."""
+    if type(data) is bytes and LONG_SIZE < len(data) < 1 << 32:
+        return b"\xc6" + len(data).to_bytes(4, "big") + data
+    return pack(data)
 
 
 def _unpacker_of(body: bytes) -> msgpack.Unpacker:
@@ -328,13 +355,15 @@ def error_in(fields: Any, source: str) -> JetwayError:
 def _envelope(fields: Any, flags: int, now: float = 0.0) -> Envelope:
     if not isinstance(fields, dict):
         raise ValueError("an envelope must be a map")
-    get = fields.get
-    source = _text(get("source"))
-    headers = get("headers")
-    envelope = Envelope(source, _text(get("destination")), _text(get("replyTo")), get("id"), get("inReplyTo"),
-                        headers if isinstance(headers, dict) else {}, get("data"), _error(get("error"), source),
-                        bool(flags & POSSIBLE_DUPLICATE))
-    context: Any = envelope
+    get: Any = fields.get
+    source, destination, reply_to = get("source"), get("destination"), get("replyTo", "")
+    if not type(source) is type(destination) is type(reply_to) is str:
+        source, destination, reply_to = _text(source), _text(destination), _text(reply_to)
+    headers, error = get("headers"), get("error")
+    context: Any
+    context = envelope = Envelope(source, destination, reply_to, get("id"), get("inReplyTo"),
+                                  headers if isinstance(headers, dict) else {}, get("data"),
+                                  None if error is None else _error(error, source), flags & POSSIBLE_DUPLICATE != 0)
     context._trace = trace.in_headers(headers) if headers else None
     if envelope.in_reply_to is None:
         timeout, ticket = get("timeoutMs"), get("stream")
@@ -353,8 +382,20 @@ def read_envelope(body: bytes, flags: int = 0, now: float = 0.0) -> Envelope:
     try:
         fields = unpack(body)
     except ValueError:
-        raise UnreadableData(_envelope(_readable_fields(body), flags)) from None
+        raise UnreadableData(_envelope(_readable_fields(bytes(body)), flags)) from None
     return _envelope(fields, flags, now)
+
+
+def read_bare_envelope(body: bytes, flags: int) -> Optional[Envelope]:
+    """The same in half the time for the usual one-way message, a map of three keys. None for any other one."""
+    try:
+        fields = msgpack.unpackb(body, strict_map_key=False, max_array_len=1024)
+        source, destination, data = fields["source"], fields["destination"], fields["data"]
+    except (KeyError, ValueError, TypeError, msgpack.UnpackException):
+        return None
+    if not type(source) is type(destination) is str:
+        return None
+    return Envelope(source, destination, "", None, None, {}, data, None, flags & POSSIBLE_DUPLICATE != 0)
 
 
 def _readable_fields(body: bytes) -> Dict[str, Any]:

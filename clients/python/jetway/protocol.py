@@ -18,14 +18,15 @@ import heapq
 import os
 import random
 import sys
-from typing import Any, Callable, Dict, List, Optional, Sequence
+from typing import Any, Callable, Dict, List, Optional, Sequence, Tuple
 
 from .batches import SendBatch
 from .calls import ANSWER_WAITS, Calls
 from .connection import FOREVER, Cancelled, Connected, Connection, Failed, GiveUp, HangUp, Note, Problem
 from .messages import (ACK, BACKLOG, CALL_KEY, CANCEL, DETACH, ENVELOPE, FLOW, GOODBYE, HELLO, HOLD, MAX_FRAME, NIL,
                        PING, PONG, PROGRESS, RENEW, RESUME, RETURN, SETTLED, SETTLES, TOPIC, WORK, Envelope, Frame,
-                       FrameReader, JetwayError, Reply, UnreadableData, cancellation_of, frame, read_envelope, unpack)
+                       FrameReader, JetwayError, Reply, UnreadableData, cancellation_of, frame, pack_data,
+                       read_bare_envelope, read_envelope, unpack)
 from .records import ANSWER, GATHER, OF_TOPICS, REQUEST, SEND, SETTLE, Call, Job, Service, as_message
 from .restart import REDIAL_PAUSE, RESTART_WAITS, envelope_in
 from .services import INBOX_FULL, LONG_WAIT, Services, checked_headers
@@ -35,6 +36,7 @@ __all__ = ["Call", "Connected", "Core", "Envelope", "Frame", "FrameReader", "Giv
            "Cancelled", "Failed", "LONG_WAIT", "Note", "Problem", "Protocol", "Reply", "checked_headers", "FOREVER", "frame",
            "read_envelope", "unpack"]
 
+THREE_KEYS = 0x83           # the first byte of such a map
 GREETING = 5.0              # seconds for the router's HELLO
 SILENCE_ASKS = 5.0          # over a network: PING after so many seconds of silence, and
 SILENCE_ENDS = 15.0         # drop the connection after these
@@ -80,6 +82,7 @@ class Protocol(Connection):
         # Handlers may keep an id in 32 bits. A call id needs more to be unique, so CALL_KEY adds this to the number.
         self.key_offset = random.SystemRandom().randrange(1 << 50)
 
+        self._plain: Optional[Tuple[Call, bytes]] = None  # shared by messages to one destination: see plain_message()
         self._reader = FrameReader()
         self._connection = 0            # counts connections
         self._streaming = False         # there is a stream
@@ -110,7 +113,7 @@ class Protocol(Connection):
         if headers or type(destination) is not str or not destination.isascii():
             self.pack(fields)  # raises an error now and not when it is written
         try:
-            body = self.pack(data)
+            body = pack_data(self.pack, data)
         except TypeError as error:
             if "numpy" in str(error) or "array(" in str(error):
                 raise TypeError(f"{error}. Only client.map carries numpy arrays") from None
@@ -130,8 +133,37 @@ class Protocol(Connection):
         if headers:
             fields["headers"] = checked_headers(headers)
         self.pack(fields)  # raises an error now and not when it is written
-        call = Call(SEND, next(self.numbers), destination, fields, self.pack(data), deadline, waiter)
+        call = Call(SEND, next(self.numbers), destination, fields, pack_data(self.pack, data), deadline, waiter)
         return self._send(as_message(call))
+
+    def plain_message(self, destination: str, data: Any) -> Optional[Tuple[bytes, bytes]]:
+        """The two parts of the frame of a message that has only these fields, if nothing must be written before it.
+
+        Write it instead of calling send(), and then call keep_plain().
+        """
+        calls = self._calls
+        if (calls.count or calls.ready or calls.held or calls.writing or self.control or self._draining or
+                self._services.inbox or self._services.working > 1 or not self.address or not self.unsettled.is_on or
+                self.restart.is_under_way or self.flows.is_due or type(destination) is not str or
+                (self.topics.is_used and not self.topics.is_idle)):
+            return None
+        if self._plain is None or self._plain[0].destination != destination:
+            call = as_message(Call(SEND, next(self.numbers), destination, {"destination": destination}, b"", FOREVER))
+            fields = self.pack({"destination": destination, "data": None})[:-len(NIL)]
+            self._plain = call, bytes((ENVELOPE, calls.flags_of(call), 0, 0)) + fields
+        head, body = self._plain[1], pack_data(self.pack, data)
+        length = len(head) + len(body)
+        return (length.to_bytes(4, "big") + head, body) if length <= self.max_frame else None
+
+    def keep_plain(self, body: bytes, deadline: float = FOREVER, waiter: Any = None) -> Call:
+        """With a `waiter`, the operating system doesn't have the whole frame yet, and the call ends like send()."""
+        assert self._plain is not None
+        call, head = self._plain
+        if waiter is not None:
+            call = as_message(Call(SEND, next(self.numbers), call.destination, call.fields, body, deadline, waiter))
+            self._calls.adopt(call)
+        self.session.keep((call, body, len(head) + len(body)))
+        return call
 
     def send_many(self, batch: SendBatch, deadline: float, waiter: Any = None) -> Call:
         """The same for several envelopes. A HOLD lets all of them go, or none."""
@@ -144,6 +176,7 @@ class Protocol(Connection):
 
     def flush_handled(self, deadline: float, waiter: Any = None) -> Call:
         """The call ends when all earlier messages are settled, with the error of the first one that has failed."""
+        self._plain = None  # later messages must have a later mark
         return self._calls.flush(Call(SETTLE, next(self.numbers), "", {}, b"", deadline, waiter))
 
     def serve(self, name: str, handler: Any, entry: Dict[str, Any], concurrency: int, deadline: float,
@@ -278,6 +311,13 @@ class Protocol(Connection):
         """Its handler runs already. finish() must follow as usual."""
         return self._services.adopt(service, envelope, began)
 
+    def followers_of(self, job: Job, count_max: int) -> List[Job]:
+        """See `jetway.runs`."""
+        return self._services.followers_of(job, count_max)
+
+    def advance(self, job: Job, count: int, now: float) -> Job:
+        return self._services.advance(job, count, now)
+
     def count_jobs(self, count: int) -> None:
         """The thread has finished so many jobs."""
         self._services.handled += count
@@ -287,7 +327,7 @@ class Protocol(Connection):
     def connected(self, now: float, services: Sequence[Any] = ()) -> None:
         self._connection += 1
         self._streaming = True
-        self._reader = FrameReader()
+        self._reader = FrameReader(has_views=True)
         self._heard = now
         hello: Dict[str, Any] = {"protocol": [1], "role": "service", "services": list(services), "calls": True}
         if self._token:
@@ -621,6 +661,8 @@ class Protocol(Connection):
 
     def _envelope(self, body: bytes, flags: int, now: float) -> None:
         place = self.flows.arrive(now) if flags & SETTLES else None
+        if body[0] == THREE_KEYS and (bare := read_bare_envelope(body, flags)) and bare.destination != self.address:
+            return self._services.deliver(bare, len(body), now, place, True)
         try:
             envelope = read_envelope(body, flags, now)
         except UnreadableData as unreadable:

@@ -74,9 +74,10 @@ class Service:
 class Job:
     """An event: call the service's handler with this envelope, and tell Protocol.finish() what came of it."""
 
-    __slots__ = ("service", "envelope", "size", "arrived", "since", "noted", "place")
+    __slots__ = ("service", "envelope", "size", "arrived", "since", "noted", "place", "is_bare")
 
-    def __init__(self, service: Service, envelope: Envelope, size: int, since: float, place: Any = None) -> None:
+    def __init__(self, service: Service, envelope: Envelope, size: int, since: float, place: Any = None,
+                 is_bare: bool = False) -> None:
         self.service = service
         self.envelope = envelope
         self.size = size
@@ -84,6 +85,7 @@ class Job:
         self.since = since              # when it came, and later when its handler began
         self.noted = False
         self.place = place              # a `jetway.flows.Place`, if the router wants to hear what becomes of it
+        self.is_bare = is_bare          # it has no answer, deadline, stream or trace context
 
 
 def as_message(call: Call) -> Call:

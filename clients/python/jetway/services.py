@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import islice, takewhile
+from operator import attrgetter
 from typing import Any
 
 from . import trace
@@ -124,23 +126,28 @@ class Services:
 
     # Jobs.
 
-    def deliver(self, envelope: Envelope, size: int, now: float, place: Place | None = None) -> None:
-        """Brings an envelope to the handler of its name."""
+    def deliver(self, envelope: Envelope, size: int, now: float, place: Place | None = None,
+                is_bare: bool = False) -> None:
+        """Brings an envelope to the handler of its name. See Job for `is_bare`."""
+        is_bare = is_bare or (envelope.id is None and not envelope.reply_to and trace_of(envelope) is None and
+                              cancellation_of(envelope).deadline is None and not hasattr(envelope, "_ticket"))
         if place is not None:
-            place.flow.marks |= MESSAGES if is_one_way(envelope) else HAIRPINS
+            place.flow.marks |= MESSAGES if is_bare or is_one_way(envelope) else HAIRPINS
         if envelope.error is not None and envelope.in_reply_to is None and envelope.source.startswith("router@"):
             self._connection.events.append(Problem(envelope.error))  # it is about an answer, and not for a handler
             return
-        service = self.service_of(envelope.destination)
+        service = self.by_name.get(envelope.destination) or self.service_of(envelope.destination)
         if service is None or self._connection.out_of_time:
             self.discard(envelope, service, now, JetwayError("no-instance", "the service has just ended"), place=place)
         elif self.inbox + size > INBOX_MOST and not self._connection.has_backlog:
             self.discard(envelope, service, now, JetwayError("overloaded", "too much waits for this service"))
         else:
-            self._start_watching(now)
-            service.waiting.append(Job(service, envelope, size, now, place))
+            if not self._watching:
+                self._start_watching(now)
+            service.waiting.append(Job(service, envelope, size, now, place, is_bare))
             self.inbox += size
-            self._start(service, now)
+            if len(service.running) < service.concurrency:
+                self._start(service, now)
 
     def start_all(self, now: float) -> None:
         for service in self.by_name.values():
@@ -155,7 +162,7 @@ class Services:
             if job is None:
                 return
             self.inbox -= job.size
-            deadline = cancellation_of(job.envelope).deadline
+            deadline = None if job.is_bare else cancellation_of(job.envelope).deadline
             if deadline is not None and deadline <= now:
                 self._refuse(job, now, "timeout", "it expired before it started")
                 continue
@@ -169,6 +176,34 @@ class Services:
                 self._held.append(job)
             else:
                 self._connection.events.append(job)
+
+    def followers_of(self, job: Job, count_max: int) -> list[Job]:
+        """The waiting jobs that may follow this running one without any step of the core."""
+        service = job.service
+        if (not job.is_bare or service.concurrency > 1 or service.waiting.aside or self._held or
+                self._calls.answer_bytes > MOST_ANSWERS or job not in service.running):
+            return []
+        count = max(0, min(count_max, self._connection.flows.room))
+        return list(takewhile(attrgetter("is_bare"), islice(service.waiting, count)))
+
+    def advance(self, job: Job, count: int, now: float) -> Job:
+        """So many followers have begun, each after a success of the one before. Returns the last, which runs."""
+        service, flows = job.service, self._connection.flows
+        self.inbox -= service.waiting.size
+        *finished, last = service.waiting.pop_many(count)
+        self.inbox += service.waiting.size
+        self.handled += count
+        del service.running[job]
+        service.running[last], last.since = None, now
+        if job.place is not None:
+            self._end_in_flow(job.place, now)
+        if places := [one.place for one in finished if one.place is not None]:
+            flows.pass_through(places[:-1])
+            flows.begin(places[-1], False)
+            self._end_in_flow(places[-1], now)
+        if last.place is not None:
+            flows.begin(last.place, False)
+        return last
 
     def release_held(self) -> None:
         if self._held and not self._connection.flows.holds:

@@ -52,11 +52,12 @@ class Session:
         self._count = self._size = self._pinged_count = self._pinged_size = self._dropped_size = 0
 
     def keep(self, written: Written) -> None:
-        if isinstance(call := written[0], Call) and call.mark:
-            self._unsettled.add(self._count, call, [written[1]])
+        call, data, length = written
+        if isinstance(call, Call) and call.mark:
+            self._unsettled.add(self._count, call, [data])
         self._kept.append(written)
         self._count += 1
-        self._size += written[2]
+        self._size += length
 
     def keep_all(self, call: Call, items: list[bytes], overhead: int) -> None:
         """A router can stop in the middle of a batch, so each envelope is kept by itself."""

@@ -88,6 +88,7 @@ class Shutdown:
             if self._signal_timeout <= DEBOUNCE_TIME:
                 self.log_jobs(engine)
         elif engine is not None:
+            engine.take_back()
             engine.core.hurry(time.monotonic())
             engine.proceed()
 
@@ -95,12 +96,14 @@ class Shutdown:
         """The log offers a second signal, so call this when one would count."""
         if engine is not None and self._signals and not self._is_logged:
             self._is_logged = True
+            engine.take_back()
             engine.core.shut_down(time.monotonic(), self._signal_timeout)
             engine.proceed()
 
     def _begin(self, engine: Engine | None, timeout: float) -> None:
         self.has_begun.set()
         if engine is not None:
+            engine.take_back()
             engine.core.close(time.monotonic(), timeout)
             engine.proceed()
 
@@ -114,6 +117,7 @@ async def run_on_loop(engine: Engine, stop: Callable[[], None], shutdown: Shutdo
             while not engine.ended.done():
                 await asyncio.wait([engine.ended], timeout=stop_signals.poll() or DEBOUNCE_TIME)
                 if shutdown.has_begun and not engine.core.closed:  # the other clients may be done now
+                    engine.take_back()
                     engine.core.tick(time.monotonic())
                     engine.proceed()
         finally:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 from collections import deque
 from collections.abc import Callable
+from itertools import repeat
 from typing import Any
 
 from .messages import Envelope, JetwayError, error_in, unpack
@@ -104,8 +105,12 @@ class Unsettled:
         first = self.earlier + count + 1
         if not self._kept:
             self._has_data_from = first
-        self._kept.update({number: (call, item) for number, item in enumerate(items, first)})
-        self._size += sum(map(len, items))
+        if len(items) == 1:
+            self._kept[first] = call, items[0]
+            self._size += len(items[0])
+        else:
+            self._kept.update(enumerate(zip(repeat(call), items), first))
+            self._size += sum(map(len, items))
         while self._size > KEPT_SIZE_MAX and self._has_data_from < first:
             if (kept := self._kept.get(self._has_data_from)) is not None:
                 self._size -= len(kept[1])

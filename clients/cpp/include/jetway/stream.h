@@ -6,9 +6,13 @@
 #include <optional>
 #include <utility>
 
-#include "jetway/detail/channel.h"
+#include "jetway/envelope.h"
 
 namespace jetway {
+
+namespace detail {
+class Channel;
+}  // namespace detail
 
 // Carries parts in both directions. Its methods block, and throw JetwayError if the call has failed.
 // One thread may read while another writes. Do that if the handler answers before it has read
@@ -22,41 +26,19 @@ public:
     Stream& operator=(Stream&&) = delete;
 
     // A caller that has not read to the end cancels the call.
-    ~Stream() {
-        if (!channel_ || !on_cancel_) {
-            return;
-        }
-        try {
-            channel_->has_heard_end() ? channel_->end() : cancel();
-        } catch (const std::exception&) {
-            channel_->abort();
-        }
-    }
+    ~Stream();
 
     // The next part, or nothing after the last one.
-    std::optional<Value> read() {
-        return after_begin([&] { return channel_->read(); });
-    }
+    std::optional<Value> read();
 
     // Sends a part. Bytes that are longer than 8 MiB arrive in several parts.
-    void write(const Value& part) {
-        after_begin([&] { channel_->write(part); });
-    }
+    void write(const Value& part);
 
     // The caller has no more parts. A handler's parts end when it returns.
-    void finish() {
-        if (on_cancel_) {
-            after_begin([&] { channel_->end(); });
-        }
-    }
+    void finish();
 
     // Breaks the call, from any thread.
-    void cancel() {
-        channel_->abort();
-        if (on_cancel_) {
-            on_cancel_();
-        }
-    }
+    void cancel();
 
 private:
     template <class Step>
@@ -74,3 +56,7 @@ private:
 };
 
 }  // namespace jetway
+
+#ifndef JETWAY_COMPILED_LIB
+#include "jetway/detail/stream_definitions.h"
+#endif

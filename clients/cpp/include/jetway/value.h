@@ -4,6 +4,8 @@
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
+#include <initializer_list>
+#include <iosfwd>
 #include <limits>
 #include <map>
 #include <string>
@@ -19,6 +21,10 @@
 namespace jetway {
 
 using Bytes = std::vector<std::uint8_t>;
+
+namespace detail {
+struct Field;
+}  // namespace detail
 
 // Anything that an envelope can carry: nil, a bool, a number, text, bytes, an array, a map,
 // or an extension type of msgpack, such as a timestamp.
@@ -55,6 +61,10 @@ public:
     Value(Bytes bytes) : content_(std::move(bytes)) {}
     Value(Array array) : content_(std::move(array)) {}
     Value(Map map) : content_(std::move(map)) {}
+    // A map, as in `{{"c", 21.5}}`. If it has only one entry, and that value is neither a number nor
+    // text in quotes, write Value::Map: the braces alone make an array of the two.
+    template <class = void>
+    Value(std::initializer_list<detail::Field> fields);
     // A template, so that `Value({1, bytes})` still means an array.
     template <class = void>
     Value(Extension extension) : content_(std::move(extension)) {}
@@ -106,6 +116,13 @@ public:
         return std::get_if<T>(&content_);
     }
 
+    // Writes text as it is, and anything else like JSON. A program's own operator<< takes precedence.
+    template <class Traits>
+    friend std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& to, const Value& value) {
+        value.print(to, false);
+        return to;
+    }
+
     friend bool operator==(const Value& left, const Value& right) {
         return left.content_ == right.content_;
     }
@@ -117,6 +134,44 @@ private:
     static const Value& nil() {
         static const Value nothing;
         return nothing;
+    }
+
+    template <class Output>
+    void print(Output& to, bool quotes_text) const {
+        const char* separator = "";
+        if (const auto* text = get_if<std::string>(); text != nullptr && quotes_text) {
+            to << '"';
+            for (const char letter : *text) {
+                to << (letter == '"' || letter == '\\' || letter == '\n' ? "\\" : "") << (letter == '\n' ? 'n' : letter);
+            }
+            to << '"';
+        } else if (text != nullptr) {
+            to << *text;
+        } else if (const Array* items = get_if<Array>()) {
+            to << '[';
+            for (const Value& item : *items) {
+                item.print(to << std::exchange(separator, ", "), true);
+            }
+            to << ']';
+        } else if (const Map* entries = get_if<Map>()) {
+            to << '{';
+            for (const auto& entry : *entries) {
+                entry.first.print(to << std::exchange(separator, ", "), true);
+                entry.second.print(to << ": ", true);
+            }
+            to << '}';
+        } else if (const auto* number = get_if<std::int64_t>()) {
+            to << *number;
+        } else if (const auto* large = get_if<std::uint64_t>()) {
+            to << *large;
+        } else if (const auto* real = get_if<double>()) {
+            to << *real;
+        } else if (const Bytes* bytes = get_if<Bytes>()) {
+            to << '<' << bytes->size() << " bytes>";
+        } else {
+            const bool* truth = get_if<bool>();
+            to << (truth != nullptr ? (*truth ? "true" : "false") : is_nil() ? "null" : "<extension>");
+        }
     }
 
     [[noreturn]] void fail(const std::string& expected) const {
@@ -207,5 +262,31 @@ private:
                  Array, Map, Extension>
         content_;
 };
+
+namespace detail {
+
+struct Field {
+    template <class Given, std::enable_if_t<std::is_convertible_v<const Given&, Value>, int> = 0>
+    Field(const char* name, const Given& given)
+        : key(name), value(given), is_literal(std::is_arithmetic_v<Given> || std::is_convertible_v<const Given&, const char*>) {}
+
+    const char* key;
+    Value value;
+    bool is_literal;
+};
+
+}  // namespace detail
+
+template <class>
+Value::Value(std::initializer_list<detail::Field> fields) {
+    if (fields.size() == 1 && !fields.begin()->is_literal) {
+        content_ = Array{fields.begin()->key, fields.begin()->value};
+        return;
+    }
+    Map& entries = content_.template emplace<Map>();
+    for (const detail::Field& field : fields) {
+        entries.emplace_back(field.key, field.value);
+    }
+}
 
 }  // namespace jetway

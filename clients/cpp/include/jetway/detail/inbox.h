@@ -14,19 +14,13 @@
 #include "jetway/answer.h"
 #include "jetway/detail/backlog.h"
 #include "jetway/detail/calls.h"
+#include "jetway/detail/handler.h"
 
 namespace jetway {
 class Stream;
 }  // namespace jetway
 
 namespace jetway::detail {
-
-struct Handler {
-    // `stream` is null unless the call is a streamed one.
-    std::function<void(const Envelope&, const Answer&, Stream* stream)> call;
-    bool answers_later = false;  // otherwise its job ends when it returns
-    bool takes_stream = false;
-};
 
 // Who runs a handler. One that wants several threads has threads of its own in Client::run().
 enum class Runner { main, threads, any };

@@ -21,8 +21,7 @@ namespace jetway::detail {
 // calls the handlers, and moves the bytes of the Protocol.
 class Services {
 public:
-    // It stands for the default of 8 s, so that close() can tell that from a timeout of 8 s.
-    static constexpr Duration usual_drain = Duration::min() + Duration(1);
+    static constexpr Duration usual_drain = detail::usual_drain;
 
     explicit Services(Protocol& protocol) : protocol_(protocol) {
         protocol_.describe_work_by([this](bool has_jobs, Time now) {

@@ -5,16 +5,23 @@
 #include <optional>
 #include <utility>
 
-#include "jetway/detail/topic_engine.h"
+#include "jetway/detail/topic_message.h"
+#include "jetway/envelope.h"
 
 namespace jetway::detail {
+
+class TopicEngine;
+struct SubscriptionState;
+
+template <class Function>
+using IfTopicCallback = std::enable_if_t<std::is_invocable_v<Function&, const TopicMessage&>>;
 
 // Gives its messages to a `for` loop, or to next(). It lasts over all reconnects, until it or its
 // client is closed. The destructor closes it. Any thread may use it.
 class Subscription {
 public:
     // For the library.
-    Subscription(std::shared_ptr<TopicEngine> engine, TopicEngine::State state)
+    Subscription(std::shared_ptr<TopicEngine> engine, std::shared_ptr<SubscriptionState> state)
         : engine_(std::move(engine)), state_(std::move(state)) {}
     Subscription(Subscription&&) = default;
     Subscription& operator=(Subscription&& other) noexcept {
@@ -27,24 +34,16 @@ public:
 
     // Waits for the next message. Returns nothing after `timeout`, or if the subscription is closed.
     // Throws JetwayError, such as `forbidden`, if the router has ended it.
-    std::optional<TopicMessage> next(Duration timeout = Duration::max()) {
-        return engine_->next(*state_, timeout);
-    }
+    std::optional<TopicMessage> next(Duration timeout = Duration::max());
 
     // How many of its messages full queues have dropped, over all topics.
-    std::uint64_t dropped() const { return engine_->dropped(*state_); }
+    std::uint64_t dropped() const;
 
     // Ends the subscription, and wakes the threads that wait in next().
-    void close() {
-        if (!is_closed()) {
-            engine_->unsubscribe(*state_);
-        }
-    }
+    void close();
 
     // True after close(), and once the client's shutdown has begun.
-    bool is_closed() const {
-        return !engine_ || engine_->is_foreign() || !engine_->is_open(*state_);
-    }
+    bool is_closed() const;
 
 private:
     struct Iterator {
@@ -62,7 +61,7 @@ private:
     friend std::nullptr_t end(Subscription&) { return nullptr; }
 
     std::shared_ptr<TopicEngine> engine_;
-    TopicEngine::State state_;
+    std::shared_ptr<SubscriptionState> state_;
 };
 
 }  // namespace jetway::detail

@@ -11,9 +11,6 @@
 namespace jetway::detail {
 
 // Keeps `subscribe(filter, {})` from being taken for a call with a callback.
-template <class Function>
-using IfTopicCallback = std::enable_if_t<std::is_invocable_v<Function&, const TopicMessage&>>;
-
 // The users of one subscription share this. The engine's mutex protects it.
 struct SubscriptionState {
     std::uint32_t id = 0;

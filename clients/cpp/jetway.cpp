@@ -1,0 +1,2 @@
+// The compiled library.
+#include "jetway/detail/definitions.h"

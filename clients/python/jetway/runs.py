@@ -1,0 +1,125 @@
+"""Lets one task or thread handle several waiting messages, which saves a turn of the loop or two thread switches each.
+
+A run takes messages that the core would start next anyway, and doesn't touch the core. Before the engine uses the core
+again, it ends the run, and tells the core how far that has come.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextvars
+import inspect
+import sys
+import time
+import types
+import weakref
+from collections.abc import Awaitable, Callable, Coroutine, Generator
+from typing import Any
+
+from . import forks
+from .records import Job
+
+RUN_TIME = 0.002  # seconds, after which other names and the connection get their turn
+FOLLOWERS_MAX = 512
+GENERATORS = (types.GeneratorType, types.AsyncGeneratorType)
+
+_references_to: Callable[[object], int] = getattr(sys, "getrefcount", id)
+_weak_references_to = weakref.getweakrefcount
+
+
+class Run:
+    """Any thread may end it while another one works."""
+
+    def __init__(self, first: Job, followers: list[Job]) -> None:
+        self.job = first  # the last one of which the core knows that it has begun
+        self._count = len(followers)
+        self._followers = iter(followers)
+
+    def end(self) -> int:
+        """Returns how many followers have begun. No other one will."""
+        return self._count - len(list(self._followers))
+
+    def in_thread(self, envelope: Any) -> Any:
+        """Returns or raises what has come of the last job."""
+        function, followers, clock = self.job.service.handler.function, self._followers, time.monotonic
+        until, generation = clock() + RUN_TIME, forks.generation()
+        while True:
+            result = function(envelope)
+            if result is not None and (isinstance(result, GENERATORS) or inspect.isawaitable(result)):
+                return result
+            if clock() >= until or forks.generation() != generation or (job := next(followers, None)) is None:
+                return result
+            envelope = job.envelope
+
+    async def on_loop(self, envelope: Any, task: SharedTask) -> Any:
+        """The same for an `async def`. A handler that waits for something is the last one."""
+        function, followers, clock = self.job.service.handler.function, self._followers, time.monotonic
+        copy_context, is_known, generation = contextvars.copy_context, task.is_known, forks.generation()
+        is_known()
+        with forks.ChildExits():
+            while True:
+                context, work = copy_context(), function(envelope)
+                if type(work) is not types.CoroutineType:
+                    work = _awaiting(work)
+                try:
+                    awaited = context.run(work.send, None)
+                except StopIteration as stop:
+                    result = stop.value
+                else:
+                    task.until = 0.0
+                    return await _resume(context, work, awaited)
+                if result is not None and isinstance(result, GENERATORS):
+                    return result
+                if (clock() >= task.until or is_known() or forks.generation() != generation or
+                        (job := next(followers, None)) is None):
+                    return result
+                envelope = job.envelope
+
+
+class SharedTask:
+    """The task of several handlers, one after the other. Each of them runs in a copy of its context.
+
+    A handler can't tell: once it has waited, or has let anybody know of the task, no other one follows it.
+    """
+
+    def __init__(self, task: asyncio.Task[Any]) -> None:
+        self.until = time.monotonic() + RUN_TIME
+        self._task: Any = task
+        self._count = 0  # of references to it
+
+    @staticmethod
+    def is_possible(loop: asyncio.AbstractEventLoop) -> bool:
+        return hasattr(sys, "getrefcount") and loop.get_task_factory() is None
+
+    def is_known(self) -> bool:
+        """Whether anything has got hold of the task, cancelled it, or added a callback since the first call."""
+        task = self._task
+        count = _references_to(task) + _weak_references_to(task)
+        if count == self._count:
+            return bool(task._must_cancel or task._callbacks)
+        self._count = self._count or count
+        return count != self._count
+
+
+async def _awaiting(work: Awaitable[Any]) -> Any:
+    return await work
+
+
+@types.coroutine
+def _resume(context: contextvars.Context, work: Coroutine[Any, Any, Any], awaited: Any) -> Generator[Any, Any, Any]:
+    """Runs the further steps of a coroutine in its own context."""
+    while True:
+        step: Callable[[Any], Any]
+        try:
+            step, argument = work.send, (yield awaited)
+        except GeneratorExit:
+            work.close()
+            raise
+        except BaseException as error:
+            step, argument = work.throw, error
+        try:
+            awaited = context.run(step, argument)
+        except StopIteration as stop:
+            return stop.value
+        finally:
+            argument = None
