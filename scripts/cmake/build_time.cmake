@@ -2,7 +2,11 @@
 
 # A module is compiled as one unit, so it reads its headers and instantiates their templates once. The largest ones have
 # several, so that no unit takes more than a tenth of the whole build.
-option(CMAKE_UNITY_BUILD "compile sources in groups" ON)
+if(PROJECT_IS_TOP_LEVEL)
+  option(CMAKE_UNITY_BUILD "compile sources in groups" ON)
+elseif(NOT DEFINED CMAKE_UNITY_BUILD)
+  set(CMAKE_UNITY_BUILD ON)  # an entry in the cache would also apply to the other project's sources
+endif()
 set(CMAKE_UNITY_BUILD_BATCH_SIZE 0)
 option(JETWAY_UNITY_BY_FOLDER "compile each folder of a module by itself, so that an edit rebuilds less" OFF)
 

@@ -12,12 +12,12 @@ cmake_minimum_required(VERSION 3.14)
 project(mine CXX)
 find_package(jetway 0.1 REQUIRED)
 find_package(jetway 0.2 REQUIRED)
-foreach(name service request own_loop)
-  add_executable(${{name}} {ROOT}/clients/cpp/examples/${{name}}.cpp)
-  target_link_libraries(${{name}} jetway::client)
-endforeach()
+add_executable(service {ROOT}/clients/cpp/examples/service.cpp)
+target_link_libraries(service jetway::client)
+add_executable(own_loop {ROOT}/clients/cpp/examples/own_loop.cpp)
+target_link_libraries(own_loop jetway::compiled)
 add_executable(topics topics.cpp)
-target_link_libraries(topics jetway::client)
+target_link_libraries(topics jetway::compiled)
 target_compile_options(topics PRIVATE -Wall -Wextra -Wpedantic -Werror)
 set_target_properties(topics PROPERTIES CXX_EXTENSIONS OFF NO_SYSTEM_FROM_IMPORTED ON)
 """
@@ -31,7 +31,9 @@ class Installed(TestCase):
 
     def test_find_package_and_the_examples(self):
         folder = self.world.folder
-        self.call("cmake", "-S", ROOT / "clients/cpp", "-B", "client")
+        self.call("cmake", "-S", ROOT / "clients/cpp", "-B", "client", "-DCMAKE_BUILD_TYPE=None")
+        self.call("cmake", "--install", "client", "--prefix", folder / "usr")  # the headers need no build
+        self.call("cmake", "--build", "client", "--target", "jetway-compiled")
         self.call("cmake", "--install", "client", "--prefix", folder / "usr")
         self.assertIn("-pthread", self.call("pkg-config", "--cflags", "usr/share/pkgconfig/jetway.pc"))
         release = self.call("pkg-config", "--modversion", "usr/share/pkgconfig/jetway.pc").strip()
@@ -41,6 +43,8 @@ class Installed(TestCase):
         self.world.write("topics.cpp", re.search(r"^## Topics\n.*?^```cpp\n(.*?)^```$", guide, re.M | re.S)[1])
         self.call("cmake", "-B", "mine", "-DCMAKE_CXX_STANDARD=17", f"-DCMAKE_PREFIX_PATH={folder}/usr")
         self.call("cmake", "--build", "mine")
+        flags = self.call("pkg-config", "--cflags", "--libs", "usr/share/pkgconfig/jetway-compiled.pc").split()
+        self.call("c++", "-std=c++17", ROOT / "clients/cpp/examples/request.cpp", *flags, "-o", "mine/request")
 
         router, = self.world.routers(self.world.write("one.yml", "machines: {alpha: {}}\n"), ["alpha"])
         there = ("env", f"JETWAY_SOCKET={router.socket}")
@@ -58,6 +62,20 @@ class Installed(TestCase):
         until(lambda: "temp/kitchen 21.5\n" in display.text(), 30, "the example's own value")
         self.call(*there, BINARY, "publish", "temp/cellar", "9", "--json-data")
         until(lambda: "temp/cellar 9\n" in display.text(), 30, "a change")
+
+    def test_fetch_content_needs_none_of_the_routers_libraries(self):
+        self.world.write("CMakeLists.txt", f"""cmake_minimum_required(VERSION 3.18)
+            project(mine CXX)
+            include(FetchContent)
+            FetchContent_Declare(jetway SOURCE_DIR {ROOT})
+            FetchContent_MakeAvailable(jetway)
+            add_executable(service {ROOT}/clients/cpp/examples/service.cpp)
+            target_link_libraries(service jetway::compiled)
+            """)
+        for lacks in "ON", "OFF":
+            self.call("cmake", "-B", lacks, "-G", "Ninja", f"-DCMAKE_DISABLE_FIND_PACKAGE_spdlog={lacks}")
+            compiled = re.findall(r" -c \S*/(\S+)$", self.call("ninja", "-C", lacks, "-t", "commands", "all"), re.M)
+            self.assertCountEqual(compiled, ["jetway.cpp", "service.cpp"])
 
 
 class Headers(unittest.TestCase):

@@ -1,4 +1,6 @@
 #include <doctest/doctest.h>
+
+#include <sstream>
 #include <jetway/detail/endpoint.h>
 #include <jetway/detail/frame.h>
 
@@ -116,4 +118,18 @@ TEST_CASE("a router's address is a path or tcp://host:port") {
         CHECK_MESSAGE(code_of([&] { parse_endpoint(wrong); }) == "usage", wrong);
     }
     CHECK(code_of([] { parse_endpoint("/" + std::string(200, 'x')); }) == "usage");
+}
+
+TEST_CASE("pairs in braces are a map, other braces mean what they did, and a value can be printed") {
+    const auto text = [](const jetway::Value& value) {
+        std::ostringstream out;
+        out << value;
+        return out.str();
+    };
+    CHECK(text({{"c", 21.5}}) == R"({"c": 21.5})");
+    CHECK(text({{"a", std::string("\"")}, {"b", jetway::Value::Array{true, nullptr}}}) ==
+          R"({"a": "\"", "b": [true, null]})");
+    CHECK(text({{"c", jetway::Value(1)}}) == R"(["c", 1])");
+    CHECK(text({5}) == "5");
+    CHECK(text("plain") == "plain");
 }

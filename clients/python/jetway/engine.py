@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import contextvars
 import copy
 import inspect
 import logging
@@ -75,6 +76,7 @@ class Engine:
         self.lending: Optional[Lending] = None  # only for the blocking client
         self.last_flush: Optional[asyncio.Task[None]] = None  # only for the other one, once it has published
         self._tasks: Dict[Job, asyncio.Task[None]] = {}
+        self._context = contextvars.copy_context()  # a handler's task gets a copy of this, and not of the last handler's
         self._runs: List[Run] = []      # they have not ended
         self._runs_timer: Optional[asyncio.TimerHandle] = None
         self.deliveries: Set[asyncio.Task[None]] = set()  # each calls the callback of one subscription
@@ -155,7 +157,7 @@ class Engine:
 
     def start(self, job: Job, running: Optional[asyncio.Future[Tuple[Any, Any]]] = None) -> None:
         """With `running`, a thread has begun the handler already."""
-        self._tasks[job] = start_task(self.loop, self._handle(job, running))
+        self._tasks[job] = self._context.run(lambda: start_task(self.loop, self._handle(job, running)))
         self._latest = job.service
         if self._beat is None:
             self._start_beat()

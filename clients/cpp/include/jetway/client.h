@@ -69,7 +69,9 @@ public:
     template <class = void>
     Envelope request(const std::string& destination, std::initializer_list<Value> items,
                      Duration timeout = {}, const Headers& headers = {}) {
-        const Value data = items.size() > 1 ? Value::Array(items) : items.size() == 1 ? *items.begin() : Value();
+        const Value data = items.size() > 1    ? Value::Array(items)
+                           : items.size() == 1 ? *items.begin()
+                                               : Value();
         return request(destination, data, timeout, headers);
     }
 
@@ -132,9 +134,9 @@ public:
     //
     // With a `callback`, run() or process() calls it with each message, one at a time, while the Subscription
     // lives. If the router ends such a subscription, Options::on_error gets the reason.
-    [[nodiscard]] detail::Subscription subscribe(const std::string& filter,
-                                         const detail::Subscribing& subscribing = {},
-                                         std::function<void(const detail::TopicMessage&)> callback = {});
+    [[nodiscard]] detail::Subscription subscribe(
+        const std::string& filter, const detail::Subscribing& subscribing = {},
+        std::function<void(const detail::TopicMessage&)> callback = {});
 
     // The same with the default options.
     template <class Function, class = detail::IfTopicCallback<Function>>

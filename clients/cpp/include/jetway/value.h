@@ -118,7 +118,8 @@ public:
 
     // Writes text as it is, and anything else like JSON. A program's own operator<< takes precedence.
     template <class Traits>
-    friend std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& to, const Value& value) {
+    friend std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& to,
+                                                        const Value& value) {
         value.print(to, false);
         return to;
     }
@@ -142,7 +143,8 @@ private:
         if (const auto* text = get_if<std::string>(); text != nullptr && quotes_text) {
             to << '"';
             for (const char letter : *text) {
-                to << (letter == '"' || letter == '\\' || letter == '\n' ? "\\" : "") << (letter == '\n' ? 'n' : letter);
+                to << (letter == '"' || letter == '\\' || letter == '\n' ? "\\" : "")
+                   << (letter == '\n' ? 'n' : letter);
             }
             to << '"';
         } else if (text != nullptr) {
@@ -170,7 +172,9 @@ private:
             to << '<' << bytes->size() << " bytes>";
         } else {
             const bool* truth = get_if<bool>();
-            to << (truth != nullptr ? (*truth ? "true" : "false") : is_nil() ? "null" : "<extension>");
+            to << (truth != nullptr ? (*truth ? "true" : "false")
+                   : is_nil()       ? "null"
+                                    : "<extension>");
         }
     }
 
@@ -268,7 +272,10 @@ namespace detail {
 struct Field {
     template <class Given, std::enable_if_t<std::is_convertible_v<const Given&, Value>, int> = 0>
     Field(const char* name, const Given& given)
-        : key(name), value(given), is_literal(std::is_arithmetic_v<Given> || std::is_convertible_v<const Given&, const char*>) {}
+        : key(name),
+          value(given),
+          is_literal(std::is_arithmetic_v<Given> ||
+                     std::is_convertible_v<const Given&, const char*>) {}
 
     const char* key;
     Value value;
