@@ -5,14 +5,15 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
+#include <array>
 #include <cstdio>
 #include <memory>
 #include <string>
 #include <vector>
 
-#include "base/near_miss.h"
 #include "cli/help/help_formatter.h"
 #include "cli/help/manual.h"
+#include "cli/help/subcommand_finder.h"
 #include "cli/help/usage.h"
 #include "cli/output.h"
 #include "cli/verbs.h"
@@ -97,7 +98,14 @@ int run_command_line(int argc, char** argv, const char* commit) {
     context.commit = commit;
     CLI::App app("Jetway is a mesh router: it carries messages and TCP to services, by name.",
                  "jetway");
-    app.formatter(help_formatter());
+    std::vector<std::string> arguments(argv + 1, argv + argc);
+    if (!arguments.empty() && arguments.front() == "help") {
+        arguments.erase(arguments.begin());
+        arguments.emplace_back("--help");
+    }
+    const bool lists_all = std::ranges::is_permutation(arguments, std::array{"--help", "--all"},
+                                                       std::equal_to<std::string>());
+    app.formatter(help_formatter(lists_all));
     app.set_version_flag("--version", "jetway " JETWAY_VERSION " (" + std::string(commit) + ")");
     app.require_subcommand(1);
     app.failure_message(
@@ -109,22 +117,12 @@ int run_command_line(int argc, char** argv, const char* commit) {
     add_write_manual(app, context.exit_code);
     read_numbers_as_decimal(app);
 
-    std::vector<std::string> arguments(argv + 1, argv + argc);
-    if (!arguments.empty() && arguments.front() == "help") {
-        arguments.erase(arguments.begin());
-        arguments.emplace_back("--help");
+    base::Result<std::vector<std::string>> ordered = with_subcommand_first(app, arguments);
+    if (!ordered) {
+        complain(ordered.error().detail);
+        return exit_usage;
     }
-    if (!arguments.empty() && !arguments.front().starts_with("-")) {
-        std::vector<std::string_view> verbs;
-        for (const CLI::App* verb : app.get_subcommands([](CLI::App*) { return true; })) {
-            verbs.emplace_back(verb->get_name());
-        }
-        if (std::find(verbs.begin(), verbs.end(), arguments.front()) == verbs.end()) {
-            complain("there is no subcommand `" + arguments.front() + "`" +
-                     base::suggestion(arguments.front(), verbs));
-            return exit_usage;
-        }
-    }
+    arguments = std::move(*ordered);
     // CLI11 would take a word such as `[a,b]` for a list.
     if (const auto mark = std::ranges::find(arguments, "--");
         mark != arguments.end() && arguments.front() == "agent") {

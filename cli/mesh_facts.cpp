@@ -4,6 +4,7 @@
 
 #include "cli/output.h"
 #include "envelope/digest.h"
+#include "faces/console/call_hints.h"
 #include "faces/console/commands.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
@@ -197,6 +198,29 @@ void warn_if_refused(client::Client& router, const std::string& destination, std
     if (answer && console::text_at(*answer, "code") == code) {
         complain(console::printable("warning: " + warning + ": " +
                                     console::text_at(*answer, "message")));
+    }
+}
+
+void print_call_hint(client::Client& router, const std::string& destination,
+                     std::string_view code) {
+    constexpr base::Duration timeout = std::chrono::milliseconds(250);
+    if ((code != "no-route" && code != "timeout") || !router.is_open()) {
+        return;
+    }
+    const auto services = client::control(router, {"services", nullptr, {}}, timeout);
+    if (!services) {
+        return;
+    }
+    std::string hint = console::misspelling_hint(*services, destination);
+    if (hint.empty() && code == "timeout") {
+        const envelope::Json arguments = {{"destination", destination}, {"partial", true}};
+        if (const auto way = client::control(router, {"explain", arguments, {}}, timeout)) {
+            hint = console::busy_instance_hint(*services, destination,
+                                               console::text_at(*way, "policy"));
+        }
+    }
+    if (!hint.empty()) {
+        complain(hint);
     }
 }
 

@@ -15,15 +15,21 @@ namespace jetway::cli {
 namespace {
 
 // Advice for the user about an error; empty if there is none.
-std::string_view advice(std::string_view code) {
+std::string_view advice(const base::Error& error) {
+    if (error.code == "no-route" && error.detail.starts_with("the machine can't be reached")) {
+        return "`jetway members` lists the machines";
+    }
+    if (error.code == "no-route" && error.detail.find("`wait`") != std::string::npos) {
+        return "`jetway history` shows whether it has ended or is drained";
+    }
     static const std::map<std::string_view, std::string_view> known = {
         {"no-route", "`jetway services` lists what can be reached"},
-        {"no-instance", "no program offers it at the moment: `jetway services` lists who does"},
+        {"no-instance", "`jetway services` shows the health of each instance"},
         {"timeout", "--timeout gives it more time"},
-        {"hop-limit", "`jetway ping` shows the way that it takes"},
+        {"hop-limit", "`jetway trace` shows its path"},
         {"overloaded", "send more slowly, or start more instances"},
         {"forbidden-source", "the source must be a service that this connection attached"}};
-    const auto found = known.find(code);
+    const auto found = known.find(error.code);
     return found == known.end() ? std::string_view() : found->second;
 }
 
@@ -78,7 +84,7 @@ ExitCode fail(const std::string& about, const base::Error& error) {
         error.detail.find("jetway ") != std::string::npos ||
         (error.code == "no-instance" && about.starts_with("undrain ")) ||
         (error.code == "timeout" && error.detail.find("the service") != std::string::npos);
-    const std::string_view hint = has_advice ? std::string_view() : advice(error.code);
+    const std::string_view hint = has_advice ? std::string_view() : advice(error);
     complain(about + ": " + error.code + (error.detail.empty() ? "" : ": " + error.detail) +
              (hint.empty() ? "" : "; " + std::string(hint)));
     return exit_code_of(error.code);

@@ -1,4 +1,4 @@
-// Reads `access` and `security.issuer`, and checks what depends on them (docs/access.md).
+// Reads `access` and `security.issuer`, and checks what depends on them (docs/security.md).
 #pragma once
 
 #include <map>
@@ -14,7 +14,7 @@ namespace jetway::config {
 
 // The types of these settings: see setting_types.h.
 struct AccessType {
-    static std::string values() { return "map of [access rules](access.md)"; }
+    static std::string values() { return "map of [access rules](security.md#access-rules)"; }
     static std::string text(const std::vector<envelope::AccessRule>& rules);
     static std::optional<std::vector<envelope::AccessRule>> read(const Section& section,
                                                                  std::string_view name);

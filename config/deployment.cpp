@@ -536,7 +536,8 @@ std::optional<std::string> insecure_problem(const MachineConfig& machine) {
         }
     });
     return machine.name + " would listen on " + open.front().text() +
-           " without encryption, and other machines can reach that address. If you trust the "
+           " without encryption, and other machines can reach that address. To encrypt, make "
+           "the mesh with `jetway init`, or use `jetway certs`. If you trust the "
            "network, write `insecure: true` in the file or use --insecure" +
            alternative;
 }

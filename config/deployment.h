@@ -27,7 +27,7 @@
 
 namespace jetway::config {
 
-// Who may connect at a terminal, attach which services, and send where: docs/rights.md.
+// Who may connect at a terminal, attach which services, and send where: docs/security.md.
 struct LocalRules {
     std::string token;       // empty: none, or the one in token_file
     std::string token_file;  // the path as it is written; empty: none
@@ -269,7 +269,7 @@ std::string proxy_folder(const std::string& socket);
 std::string debug_socket(const std::string& socket);
 
 // The ranges of addresses for map_to_loopback: 127.77.0.0/16 to 127.191.0.0/16. Those after them can
-// belong to services (docs/names.md).
+// belong to services (docs/streams.md).
 inline constexpr unsigned first_loopback_range = 77;
 inline constexpr unsigned last_loopback_range = 191;
 

@@ -13,7 +13,7 @@ struct KeyTable {
 };
 
 const std::string required = "required";
-const std::string pattern_list = "list of [patterns](rights.md)";
+const std::string pattern_list = "list of [patterns](security.md#access-rules)";
 
 const Key token_key = {"token", "string", "none", "Connections must give this token."};
 const Key token_file_key = {"token_file", "the path of a file", "none",
@@ -55,7 +55,7 @@ const std::vector<KeyTable>& tables() {
           {"peer", "a machine", "the terminal's name after `to-`", "The neighbour."},
           {"cost", "1 to 65534", "1",
            "Envelopes take the path with the lowest total cost. Without it, a slow or lossy link "
-           "gets a [penalty](wide-area.md#link-quality)."},
+           "gets a [penalty](networks.md#link-quality)."},
           {"announce", "map, see [access control](#access-control)", "everything is allowed",
            "What the neighbour may announce to this machine."}}},
         {"local terminal",
@@ -92,13 +92,13 @@ const std::vector<KeyTable>& tables() {
            "[rules](#rules)."},
           {"timeout", "duration, 10ms to 1h", "none",
            "A message that isn't answered in this time gets the error `timeout`, and an [HTTP "
-           "request](http-rules.md#timeouts) the status 504."},
+           "request](ingress.md#timeouts) the status 504."},
           {"outage_timeout", "duration, 1s to 24h", "`streams.patience`",
            "How long an open connection to the service [waits for a "
            "path](streams.md#outlast-an-outage). It also extends the 3 s that "
            "[events](calls.md#events-for-every-instance) wait for a silent listener."},
           {"wait", "duration, 1s to 24h", "none",
-           "How long calls [wait](reliability.md#wait-for-a-service) while the service has no "
+           "How long calls [wait](correctness.md#wait-for-a-service) while the service has no "
            "instance, or a pool has no worker. Without it, `calls.wait` applies."},
           {"lost_after", "duration, 1s to 24h", "`gossip.dead_after`",
            "How long a pool's worker may be unreachable before its jobs count as lost."},
@@ -112,9 +112,10 @@ const std::vector<KeyTable>& tables() {
            "With `all`, a pool's jobs don't prefer the workers of their caller's machine. With "
            "`nearest`, they take the nearest free slot."},
           {"queries", "`queued` or `direct`", "`queued`",
-           "With `direct`, a pool's servers get [queries](servers.md#a-chat-ui) without a slot."},
+           "With `direct`, a pool's servers get [queries](jobs.md#a-chat-ui) without a slot."},
           {"domain", "a domain such as `web.example`", "none",
-           "The service has this [name](names.md) in DNS, besides `NAME.mesh.internal`."},
+           "The service has this [name](streams.md#dns-names) in DNS, besides "
+           "`NAME.mesh.internal`."},
           {"breaker", "a [breaker](#breakers)", "none",
            "Circuit breaker: routers eject a failing instance for a while."},
           {"retry", "a map with `attempts` (1 to 10), `budget`, `on` and `timeout`",
@@ -122,27 +123,28 @@ const std::vector<KeyTable>& tables() {
            "If an instance refuses a connection, the router tries another one. `attempts` is the "
            "highest number of instances that it tries. `budget` is the highest share of "
            "connections that it retries. `on` and `timeout` are for "
-           "[HTTP](http-rules.md#retries)."},
+           "[HTTP](ingress.md#retries)."},
           {"address", "an [address](#addresses-of-services), or a list of them",
            "a program attaches the service",
            "Where an unmodified server listens, such as a database."},
           {"slots", "1 to 65535", "none",
-           "How many requests or connections each `address` takes from [its pool](servers.md) at a "
+           "How many requests or connections each `address` takes from [its "
+           "pool](jobs.md#servers-with-slots) at a "
            "time."},
           {"rewrite_host", "`false` or `true`", "`false`",
-           "A server with `slots` gets [its own address](servers.md#options) as `Host`."},
+           "A server with `slots` gets [its own address](jobs.md#options-of-a-server) as `Host`."},
           {"finish_requests", "`false` or `true`", "`false`",
-           "A request [keeps its slot](servers.md#options) after its client has hung up."},
+           "A request [keeps its slot](jobs.md#options-of-a-server) after its client has hung up."},
           {"ports", "list of ports", "none",
-           "[Further ports](names.md#several-ports) at the host of each `address`."},
+           "[Further ports](streams.md#several-ports) at the host of each `address`."},
           {"check", "a [check](#checks)", "the one of the machine",
            "The health check of the server."},
           {"log_connections", "`false` or `true`", "`false`",
-           "The router [logs](access.md#know-the-caller) each finished connection with its "
+           "The router [logs](security.md#know-the-caller) each finished connection with its "
            "caller."},
           {"proxy_protocol", "`false` or `true`", "`false`",
            "Each connection to the server begins with a header of the "
-           "[PROXY protocol](access.md#know-the-caller), version 2."}}},
+           "[PROXY protocol](security.md#know-the-caller), version 2."}}},
         {"access rule",
          {{"call", pattern_list, "all machines", "The machines that may call the service."},
           {"offer", pattern_list, "all machines", "The machines that may offer it."}}},

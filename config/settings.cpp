@@ -66,7 +66,7 @@ std::vector<Setting> make_settings() {
                 "Otherwise it does not start there. `run --insecure` does the same."),
         setting("trusted_networks", Networks{}, FIELD(trusted_networks),
                 "DNS, virtual IPs, forwards and `names.proxy` serve only this machine and "
-                "[these networks](names.md#containers), and need no `insecure`."),
+                "[these networks](streams.md#names-in-containers), and need no `insecure`."),
         setting(
             "security.certificates", Text{"the path of a folder"}, FIELD(security.certificates),
             "The folder with `ca.pem`, `MACHINE.pem` and `MACHINE.key`, as `jetway certs` makes "
@@ -85,7 +85,8 @@ std::vector<Setting> make_settings() {
         setting("security.lifetime", Time{seconds(3), hours(24 * 3650)}, FIELD(security.lifetime),
                 "At the issuer: how long new certificates are valid."),
         setting("security.end_to_end", Boolean{}, FIELD(router.access.protects_all),
-                "All messages and streams are [encrypted from end to end](access.md), not only "
+                "All messages and streams are [encrypted from end to "
+                "end](security.md#access-rules), not only "
                 "those of services with a rule."),
         setting("access", AccessType{}, FIELD(router.access.rules),
                 "Which machines may call a service, and which may offer it."),
@@ -102,10 +103,10 @@ std::vector<Setting> make_settings() {
                 "nowhere."),
         setting("admin.remote", Machines{}, FIELD(router.control.remote),
                 "Machines whose users may change this router, over links with TLS."),
-        setting(
-            "tracing.endpoint", CollectorUrl{}, FIELD(router.tracing.endpoint),
-            "The OTLP/HTTP collector that gets this machine's [spans](tracing.md). `none` turns "
-            "tracing off for one machine."),
+        setting("tracing.endpoint", CollectorUrl{}, FIELD(router.tracing.endpoint),
+                "The OTLP/HTTP collector that gets this machine's [spans](admin.md#tracing). "
+                "`none` turns "
+                "tracing off for one machine."),
         setting(
             "tracing.sample", Percentage{}, FIELD(router.tracing.sampled_per_million),
             "The share of messages, connections and ingress requests that start a trace, if they "
@@ -115,9 +116,9 @@ std::vector<Setting> make_settings() {
         setting("ninep.listen", Listeners{"9P"}, FIELD(ninep),
                 "Where the router serves the [`/svc` tree](svc.md), besides its own Unix socket."),
         setting("names.listen", Addresses{.listens = true}, FIELD(names.listen),
-                "Where this machine answers [DNS queries](names.md) about services."),
+                "Where this machine answers [DNS queries](streams.md#dns-names) about services."),
         setting("names.proxy", ProgramAddresses{}, FIELD(names.proxy),
-                "Where a [SOCKS5 and HTTP proxy](names.md#without-root) leads to services."),
+                "Where a [SOCKS5 and HTTP proxy](streams.md#without-root) leads to services."),
         setting("names.domain", Domain{}, FIELD(names.domain),
                 "The domain of the services: `db` is `db.mesh.internal`."),
         setting("names.domains", Names{}, FIELD(names.domains),
@@ -141,22 +142,23 @@ std::vector<Setting> make_settings() {
         setting("ingress.certificate", Text{"the path of a file or folder"},
                 FIELD(ingress.certificate), "The certificate with its key, for `https://`."),
         setting("ingress.control_plane", WebSocketAddress{}, FIELD(ingress.control_plane),
-                "The [control plane](control-plane.md) that sends the routing file."),
+                "The [control plane](ingress.md#a-control-plane) that sends the routing file."),
         setting("seeds", Seeds{}, FIELD(seeds),
-                "Where this machine [finds the others](discovery.md). A host name can have the "
+                "Where this machine [finds the others](networks.md#discovery). A host name can "
+                "have the "
                 "addresses of "
                 "several machines."),
         setting(
             "advertise", Advertised{}, FIELD(advertise),
             "With `seeds` or `discovery`: where other machines "
-            "[dial this one](discovery.md#the-addresses-of-a-machine), such as a forwarded port."),
-        setting(
-            "proxy", ProxyUrl{}, FIELD(proxy),
-            "The [HTTP proxy](proxies.md) for links and seeds. Without it, `https_proxy` applies."),
+            "[dial this one](networks.md#the-addresses-of-a-machine), such as a forwarded port."),
+        setting("proxy", ProxyUrl{}, FIELD(proxy),
+                "The [HTTP proxy](networks.md#proxies) for links and seeds. Without it, "
+                "`https_proxy` applies."),
         setting("no_proxy", HostPatterns{}, FIELD(no_proxy),
                 "Hosts that are dialled without the proxy."),
         setting("discovery.etcd", Urls{}, FIELD(etcd),
-                "An etcd cluster where the machines [find each other](discovery.md#etcd)."),
+                "An etcd cluster where the machines [find each other](networks.md#etcd)."),
         setting("discovery.prefix", Text{"a string"}, FIELD(etcd_prefix),
                 "The prefix of Jetway's keys in etcd."),
         setting(
@@ -164,19 +166,19 @@ std::vector<Setting> make_settings() {
             "With `seeds` or `discovery`: how many other machines this one has a link to, about."),
         setting("direct_links", Boolean{}, FIELD(direct_links),
                 "With `seeds` or `discovery`, and certificates: steady traffic to a machine gets a "
-                "[direct link](direct-links.md)."),
+                "[direct link](networks.md#direct-links)."),
         setting(
             "bbr", Boolean{}, FIELD(router.bbr),
-            "New connections of links ask the kernel for [BBR](wide-area.md#congestion-control). "
+            "New connections of links ask the kernel for [BBR](networks.md#congestion-control). "
             "With `false`, they use the system's congestion control."),
         setting("relay", Boolean{}, FIELD(router.relays),
                 "This machine carries traffic between others. With `false`, it also chooses at "
-                "most [two links](direct-links.md#machines-that-relay-nothing)."),
-        setting(
-            "state", Text{"the path of a folder"}, FIELD(state),
-            "Where the router keeps its persistent state: [decisions](services.md#decisions-last), "
-            "revocations, `mesh.yml`, the members, DNS domains, virtual IPs, and the last good "
-            "rules of the `ingress`."),
+                "most [two links](networks.md#nat-and-firewalls)."),
+        setting("state", Text{"the path of a folder"}, FIELD(state),
+                "Where the router keeps its persistent state: "
+                "[decisions](services.md#runtime-overrides), "
+                "revocations, `mesh.yml`, the members, DNS domains, virtual IPs, and the last good "
+                "rules of the `ingress`."),
         setting(
             "containers", Text{"`docker`, or the path of an engine's socket"}, FIELD(containers),
             "The router registers the [containers](containers.md) of this machine that have the "
@@ -191,7 +193,7 @@ std::vector<Setting> make_settings() {
                 "`check` of its own, which changes only the values that it names."),
         setting(
             "calls.wait", Time{seconds(0), hours(24)}, FIELD(router.wait),
-            "How long calls [wait](reliability.md#wait-for-a-service) for a service that has no "
+            "How long calls [wait](correctness.md#wait-for-a-service) for a service that has no "
             "instance. With `0s`, the issuer's value applies, if there is one."),
         setting("balance.request_timeout", Time{milliseconds(10), hours(1)},
                 FIELD(router.request_timeout),
@@ -204,9 +206,9 @@ std::vector<Setting> make_settings() {
         setting("gossip.request_timeout", Time{milliseconds(1), minutes(1)},
                 FIELD(router.gossip.request_timeout),
                 "How long an envelope waits for a route. The default "
-                "[adapts](wide-area.md#timeouts)."),
+                "[adapts](networks.md#adaptive-timeouts)."),
         setting("gossip.link_quality", Boolean{}, FIELD(router.gossip.link_quality),
-                "A link without a `cost` gets a [penalty](wide-area.md#link-quality) for delay and "
+                "A link without a `cost` gets a [penalty](networks.md#link-quality) for delay and "
                 "loss."),
         setting("gossip.hello", Time{milliseconds(1), hours(1)}, FIELD(router.terminal.hello),
                 "A neighbour to which nothing was sent for this time gets a PING. Less than "
@@ -214,10 +216,11 @@ std::vector<Setting> make_settings() {
         setting("gossip.dead_after", Time{milliseconds(2), hours(1)},
                 FIELD(router.terminal.dead_after),
                 "A link on which nothing arrives for this time is down. It is "
-                "[suspect](wide-area.md#failure-detection) long before."),
-        setting("streams.patience", Time{milliseconds(100), hours(24)}, FIELD(streams.patience),
-                "The timeout of a [byte stream](streams.md) whose path is broken. Then the "
-                "connections at both ends break. The default [adapts](wide-area.md#timeouts)."),
+                "[suspect](networks.md#failure-detection) long before."),
+        setting(
+            "streams.patience", Time{milliseconds(100), hours(24)}, FIELD(streams.patience),
+            "The timeout of a [byte stream](streams.md) whose path is broken. Then the "
+            "connections at both ends break. The default [adapts](networks.md#adaptive-timeouts)."),
         setting("limits.queue", Size{KiB, 64 * GiB}, FIELD(router.terminal.queue),
                 "Bytes queued for one connection."),
         setting("limits.max_frame", Size{KiB, GiB}, FIELD(router.terminal.max_frame),
@@ -226,7 +229,7 @@ std::vector<Setting> make_settings() {
                 "Bytes kept for one neighbour until it has acknowledged them."),
         setting("limits.backlog", Size{KiB, GiB}, FIELD(router.terminal.backlog),
                 "Bytes that may wait in a program for the handler of one name, before "
-                "[backpressure](backpressure.md) begins."),
+                "[backpressure](calls.md#backpressure) begins."),
         setting("limits.topics", Size{64 * KiB, 64 * GiB}, FIELD(router.topic_memory),
                 "Bytes of all messages that a router keeps for [topics](topics.md)."),
         setting("limits.held", Size{KiB, 64 * GiB}, FIELD(router.terminal.held),
@@ -235,12 +238,12 @@ std::vector<Setting> make_settings() {
             "limits.hold_timeout", Time{milliseconds(1), hours(1)},
             FIELD(router.terminal.hold_timeout),
             "An envelope that waits longer for a destination on hold is refused with `timeout`. "
-            "The default [adapts](wide-area.md#timeouts)."),
+            "The default [adapts](networks.md#adaptive-timeouts)."),
         setting("limits.services", many, FIELD(router.terminal.services),
                 "Services that one connection may attach."),
-        setting(
-            "limits.metered_services", Count{0, 10'000}, FIELD(router.metered_services),
-            "Services with [metrics](admin.md#services) of their own. The others share one set."),
+        setting("limits.metered_services", Count{0, 10'000}, FIELD(router.metered_services),
+                "Services with [metrics](admin.md#service-metrics) of their own. The others share "
+                "one set."),
         setting("limits.machines", many, FIELD(router.gossip.max_machines),
                 "Machines that the router keeps routes to."),
         setting("limits.direct_links", Count{1, 4'096}, FIELD(router.direct_links_max),
@@ -260,11 +263,11 @@ std::vector<Setting> make_settings() {
         setting("limits.hello_timeout", Time{milliseconds(1), minutes(10)},
                 FIELD(router.terminal.hello_timeout),
                 "How long a new connection may take to send its HELLO. The default "
-                "[adapts](wide-area.md#timeouts)."),
+                "[adapts](networks.md#adaptive-timeouts)."),
         setting("limits.frame_timeout", Time{milliseconds(1), hours(1)},
                 FIELD(router.terminal.frame_timeout),
                 "How long a frame may take to arrive after its first byte. The default "
-                "[adapts](wide-area.md#timeouts)."),
+                "[adapts](networks.md#adaptive-timeouts)."),
         setting("limits.handshakes", many, FIELD(handshakes.at_once),
                 "Connections at once that have not finished TLS or the upgrade to a WebSocket."),
         setting("limits.handshakes_per_address", many, FIELD(handshakes.per_address),
@@ -272,7 +275,7 @@ std::vector<Setting> make_settings() {
         setting("limits.handshake_timeout", Time{milliseconds(1), minutes(10)},
                 FIELD(handshakes.timeout),
                 "How long TLS and the upgrade to a WebSocket may take together. The default "
-                "[adapts](wide-area.md#timeouts)."),
+                "[adapts](networks.md#adaptive-timeouts)."),
     };
 }
 

@@ -1,4 +1,4 @@
-// AccessRules: which machines may call a service, and which may offer it (docs/access.md).
+// AccessRules: which machines may call a service, and which may offer it (docs/security.md).
 // A service with a rule is *protected*: its traffic travels only through tunnels.
 #pragma once
 

@@ -1,6 +1,6 @@
 // Gossip: exchanges announcements with the neighbours, and so learns which machines can be reached,
 // by which route, and which services they have. The algorithm is Babel's (RFC 8966); our rules are
-// in docs/routing.md.
+// in docs/protocol.md.
 //
 // Promises: selected routes never form a loop, whatever each router has or hasn't heard yet; when
 // nothing changes, each link carries one heartbeat per interval; the same calls produce the same

@@ -113,7 +113,7 @@ def command(words: list[str], connection: str) -> Iterator[str]:
 
 
 def commands_page() -> Iterator[str]:
-    overview = help_of()
+    overview = help_of("--all")
     (connection,) = re.findall(r"^Connection:\n(?:  .*\n)+\n", help_of("request"), re.M)
     yield "# Commands and options"
     yield "This page has the text of `jetway help` for every command. [The command line](cli.md) explains their use."

@@ -32,7 +32,7 @@ struct Network {
 
     std::size_t machines() const { return topology.machines.size(); }
     std::size_t behind_nat() const;
-    // True if the times of docs/reliability.md hold.
+    // True if the times of docs/correctness.md hold.
     bool has_documented_times() const {
         return kind == Kind::joined && !is_wide_area && !is_edited && !has_thin_lines;
     }

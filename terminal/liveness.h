@@ -1,5 +1,5 @@
 // Liveness: failure detection for one connection to a router. It says when to send a PING, and when
-// the peer's silence makes the connection suspect or dead (docs/wide-area.md).
+// the peer's silence makes the connection suspect or dead (docs/networks.md).
 //
 //     heard ── `hello` ──► PING ── answer_timeout() ──► suspect ── `dead_after` in all ──► dead
 //

@@ -134,7 +134,9 @@ int send_one_way(client::Client& client, const OutgoingEnvelope& what, const bas
     const std::string which = what.count == 1 ? std::string()
                                               : " (" + console::format_count(refused) + " of " +
                                                     console::format_count(sent) + ")";
-    return fail(about + which, refusal);
+    const int exit_code = fail(about + which, refusal);
+    print_call_hint(client, what.destination, refusal.code);
+    return exit_code;
 }
 
 void add_one_way(CLI::App& verb, OutgoingEnvelope& what) {
@@ -226,6 +228,7 @@ public:
                        answer.error().detail.starts_with("the command ")) {
                 complain("to see why, start the worker with `jetway serve --send-stderr`");
             }
+            print_call_hint(client_, options_.envelope.destination, answer.error().code);
             return exit_code;
         }
         if (options_.json) {
@@ -259,7 +262,7 @@ public:
             client_.ask(fields_, deadline, [&](const base::Result<envelope::EnvelopeView>& answer) {
                 if (!answer) {
                     ended = !client_.waits_for(asked);
-                    if (!ended) {
+                    if (!ended && (expected > 1 || answered > 0)) {  // else it is printed below
                         complain(about + ": " + answer.error().code + ": " + answer.error().detail);
                     }
                     if (refusal.code.empty() || answer.error().code != "timeout") {
@@ -278,7 +281,9 @@ public:
             return exit_yes;
         }
         if (answered == 0) {
-            return fail_call(about, refusal, came > 1 || client_.may_have_run());
+            const int exit_code = fail_call(about, refusal, came > 1 || client_.may_have_run());
+            print_call_hint(client_, options_.envelope.destination, refusal.code);
+            return exit_code;
         }
         const char* what_is_missing = options_.envelope.destination.ends_with("@**")
                                           ? " answered; no answer from an instance on "

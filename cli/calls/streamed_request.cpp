@@ -7,6 +7,7 @@
 #include <cstring>
 
 #include "cli/calls/piping.h"
+#include "cli/mesh_facts.h"
 #include "cli/output.h"
 #include "router/connections/counters.h"
 #include "runtime/client/service_dialler.h"
@@ -137,8 +138,10 @@ std::optional<int> try_streamed(client::Client& client, envelope::EnvelopeFields
             client.cancel_handler(destination, id);
             return std::nullopt;
         }
-        return fail_call(about, refusal.value_or(call->failure.value_or(base::Error{})),
-                         client.may_have_run());
+        const base::Error error = refusal.value_or(call->failure.value_or(base::Error{}));
+        const int exit_code = fail_call(about, error, client.may_have_run());
+        print_call_hint(client, destination, error.code);
+        return exit_code;
     }
     std::optional<base::Error> broken = piping.run();
     const bool is_handlers_error = broken && stream.has_heard_goodbye();

@@ -76,10 +76,16 @@ int run(const Verb& verb, const Typed& typed, const Context& context) {
     if (verb.name == "ping" || verb.name == "trace") {
         warn_if_refused(*client, typed.words.word(0), "forbidden", "calls are refused");
     }
-    return ClientHost(*client, {.machine = typed.machine,
-                                .timeout = typed.router.timeout,
-                                .colour = context.colour})
-        .run(**command);
+    exit_code = ClientHost(*client, {.machine = typed.machine,
+                                     .timeout = typed.router.timeout,
+                                     .colour = context.colour})
+                    .run(**command);
+    if (exit_code == exit_negative && !verb.kinds.empty() &&
+        (verb.kinds.front() == console::Kind::destination ||
+         verb.kinds.front() == console::Kind::service)) {
+        print_call_hint(*client, typed.words.word(0), "no-route");
+    }
+    return exit_code;
 }
 
 // `ledger --check FILE`: compares the answers that `ledger --json` printed. No router is asked.

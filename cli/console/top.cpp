@@ -35,6 +35,12 @@ struct TopOptions {
     base::Duration interval = std::chrono::seconds(1);
 };
 
+// Zeros if stdout is no terminal.
+winsize window_size() {
+    winsize size{};
+    return ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 ? size : winsize{};
+}
+
 // Switches the terminal to its second screen, without cursor and line wrapping. Restores it when
 // destroyed.
 class Screen {
@@ -56,18 +62,18 @@ public:
     Screen(const Screen&) = delete;
     Screen& operator=(const Screen&) = delete;
 
-    // Shows as many lines as fit.
+    // Shows as many lines as fit, and the keys below them.
     void show(const std::string& text) const {
-        winsize size{};
-        const bool known = ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_row > 0;
-        std::size_t rows = known ? size.ws_row : 24U;
+        const winsize size = window_size();
+        std::size_t rows = size.ws_row > 0 ? size.ws_row : 24U;
         std::string shown = "\x1b[H";
         for (std::size_t at = 0; at < text.size() && rows > 1; --rows) {
             const std::size_t end = std::min(text.find('\n', at), text.size());
             shown += text.substr(at, end - at) + "\x1b[K\n";
             at = end + 1;
         }
-        print(shown + "\x1b[J");
+        print(shown + (rows > 1 ? "\x1b[K\n" : "") +
+              "q quits. `jetway help top` explains the columns.\x1b[J");
     }
 
     // True if the user pressed q, or if the terminal is gone.
@@ -102,7 +108,8 @@ public:
         if (!routers) {
             return fail("statistics", routers.error());
         }
-        print(options_.json ? json(*routers) : console::top_text(*routers, context.colour));
+        print(options_.json ? json(*routers)
+                            : console::top_text(*routers, context.colour, window_size().ws_col));
         return missing_.empty() ? exit_yes : exit_some_missing;
     }
 
@@ -114,7 +121,7 @@ public:
                 failure_ = routers.error();
                 break;
             }
-            std::string text = console::top_text(*routers, context.colour);
+            std::string text = console::top_text(*routers, context.colour, window_size().ws_col);
             for (const std::string& line : missing_) {
                 text += line + "\n";
             }
@@ -213,7 +220,14 @@ int run_top(const TopOptions& options, const Context& context) {
 
 void add_top(CLI::App& verb, Context& context) {
     verb.footer(
-        "Press q to leave. Without a terminal it prints one page.\n\n"
+        "Press q to leave. Without a terminal it prints one page. A narrow window shows\n"
+        "fewer columns.\n\n"
+        "IN, OUT, FORWARDED, DELIVERED and REFUSED count envelopes. WAITING ones have no\n"
+        "route yet. QUEUED bytes wait to be written, and UNACKNOWLEDGED ones for the\n"
+        "neighbour. THEIR BYTES is the traffic of the STREAMS. TURN is the time from\n"
+        "reading an envelope to writing it. LEAST is the shortest round trip. DOWN and\n"
+        "RESUMED count a link's breaks since the last refresh. UNSETTLED MESSAGES are\n"
+        "not handled yet, and COPIES is their memory.\n\n"
         "Examples:\n"
         "  jetway top\n"
         "  jetway top --mesh --interval 2s\n"

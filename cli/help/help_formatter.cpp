@@ -91,8 +91,61 @@ std::string entry(const std::string& name, const std::string& description, std::
     return text + line + "\n";
 }
 
+// A long example gets its comment above it, or else continuation lines.
+std::string fitted_example(std::string line) {
+    std::string text;
+    if (const std::size_t mark = line.find("  # ");
+        line.size() > line_width_max && mark != std::string::npos) {
+        text = line.substr(mark) + "\n";
+        line.erase(line.find_last_not_of(' ', mark) + 1);
+    }
+    for (std::size_t end = 0; line.size() > line_width_max &&
+                              (end = line.rfind(" --", line_width_max - 2)) != std::string::npos &&
+                              end > line.find_first_not_of(' ');) {
+        text += line.substr(0, end) + " \\\n";
+        line.replace(0, end, "     ");
+    }
+    return text + line + "\n";
+}
+
+// The words that don't fit a line of a paragraph move to its next line. Examples are indented.
+std::string fitted_footer(const std::string& footer) {
+    std::string text;
+    std::string rest;
+    std::istringstream lines(footer);
+    for (std::string line; std::getline(lines, line);) {
+        const bool is_example = line.starts_with(' ');
+        if (!rest.empty() && (is_example || line.empty() || line == "Examples:")) {
+            text += std::exchange(rest, {}) + "\n";
+        }
+        if (is_example) {
+            text += fitted_example(line);
+            continue;
+        }
+        rest += (rest.empty() ? "" : " ") + line;
+        do {
+            const std::size_t end = rest.size() > line_width_max
+                                        ? std::min(rest.rfind(' ', line_width_max), rest.size())
+                                        : rest.size();
+            text += rest.substr(0, end) + "\n";
+            rest.erase(0, end + 1);
+        } while (rest.size() > line_width_max);
+    }
+    return text + rest + (rest.empty() ? "" : "\n");
+}
+
 class HelpFormatter final : public CLI::Formatter {
 public:
+    explicit HelpFormatter(bool lists_all) : lists_all_(lists_all) {}
+
+    std::string make_footer(const CLI::App* app) const override {
+        if (app->get_parent() == nullptr && !lists_all_) {
+            return "`jetway help --all` lists all subcommands, the exit codes and the variables.\n"
+                   "`jetway help SUBCOMMAND` shows its options, with examples.\n";
+        }
+        return fitted_footer(app->get_footer());
+    }
+
     std::string make_usage(const CLI::App* app, std::string /*name*/) const override {
         return usage_of(*app) + "\n";
     }
@@ -143,18 +196,24 @@ public:
                 add("Start here", app->get_subcommand(name));
                 std::erase(rest, app->get_subcommand(name));
             }
+            if (!lists_all_) {
+                return text;
+            }
         }
         for (const CLI::App* verb : rest) {
             add(verb->get_group(), verb);
         }
         return text;
     }
+
+private:
+    bool lists_all_;
 };
 
 }  // namespace
 
-std::shared_ptr<CLI::FormatterBase> help_formatter() {
-    return std::make_shared<HelpFormatter>();
+std::shared_ptr<CLI::FormatterBase> help_formatter(bool lists_all) {
+    return std::make_shared<HelpFormatter>(lists_all);
 }
 
 }  // namespace jetway::cli

@@ -7,6 +7,7 @@
 
 namespace jetway::cli {
 
-std::shared_ptr<CLI::FormatterBase> help_formatter();
+// Without `lists_all`, the help of `jetway` itself fits one screen.
+std::shared_ptr<CLI::FormatterBase> help_formatter(bool lists_all);
 
 }  // namespace jetway::cli

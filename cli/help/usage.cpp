@@ -1,6 +1,7 @@
 #include "cli/help/usage.h"
 
 #include <CLI/CLI.hpp>
+#include <algorithm>
 #include <cstdio>
 #include <vector>
 
@@ -27,7 +28,11 @@ const CLI::App& last_verb(const CLI::App& app) {
 
 std::string unknown(const CLI::App& verb, const std::string& word) {
     if (!word.starts_with("-")) {
-        return "unexpected argument `" + word + "`";
+        const CLI::Option* command = verb.get_option_no_throw("--exec");
+        return "unexpected argument `" + word + "`" +
+               (command != nullptr && command->count() > 0
+                    ? ": put the whole command of --exec in quotes"
+                    : "");
     }
     std::vector<std::string> names;
     for (const CLI::Option* option : verb.get_options()) {
@@ -35,7 +40,12 @@ std::string unknown(const CLI::App& verb, const std::string& word) {
             names.push_back("--" + name);
         }
     }
-    const auto meant = base::near_miss(word, {names.begin(), names.end()});
+    auto meant = base::near_miss(word, {names.begin(), names.end()});
+    const auto longer = std::ranges::find_if(
+        names, [&word](const std::string& name) { return name.starts_with(word + "-"); });
+    if (!meant && longer != names.end()) {
+        meant = *longer;
+    }
     return "unknown option " + word + (meant ? ", did you mean " + *meant + "?" : "");
 }
 

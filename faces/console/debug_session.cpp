@@ -249,7 +249,9 @@ void DebugSession::run_line(const LineReader::Line& line) {
     }
     const Verb* verb = find_verb(words.front());
     if (verb == nullptr) {
-        refuse(no_such_verb(words.front()).detail + "; `help` lists them");
+        const bool wants_to_leave = words.front() == "exit" || words.front() == "q";
+        refuse(no_such_verb(words.front()).detail +
+               (wants_to_leave ? "; `quit` ends the session" : "; `help` lists them"));
         return;
     }
     const base::Result<Words> read = read_words(std::move(words), verb->options);

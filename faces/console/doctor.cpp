@@ -526,7 +526,7 @@ private:
             (left_ms == 0 ? "its CA has expired" : "its CA expires in " + format_age(left_ms)) +
                 ", and no certificate is valid beyond that: make a new CA, and follow \"" +
                 (has_issuer && left_ms == 0 ? "Start again" : "Replace the CA") +
-                "\" in the manual's " + (has_issuer ? "joining.md" : "certificates.md"),
+                "\" in the manual's joining.md",
             "jetway certs --help",
             "CA ends " + std::to_string(number_at(certificate, "caExpiresUnixMs")));
     }

@@ -1,4 +1,4 @@
-// The findings of `doctor` about servers with slots (docs/servers.md). They come from one router's list
+// The findings of `doctor` about servers with slots (docs/jobs.md). They come from one router's list
 // of the mesh's services, because ephemeral members aren't asked for theirs.
 #pragma once
 

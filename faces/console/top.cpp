@@ -100,6 +100,29 @@ Json topic_rates(const Span& span, const Json& after) {
     return all;
 }
 
+std::size_t widest_line(std::string_view text) {
+    std::size_t widest = 0;
+    while (!text.empty()) {
+        const std::string_view line = text.substr(0, text.find('\n'));
+        widest = std::max(widest, width(line));
+        text.remove_prefix(std::min(line.size() + 1, text.size()));
+    }
+    return widest;
+}
+
+std::vector<Field> fields_that_fit(const Json& rows, std::vector<Field> fields,
+                                   std::size_t window_width) {
+    for (const std::string_view heading :
+         {"THEIR BYTES/s", "p99", "TURN p50", "FORWARDED/s", "DELIVERED/s", "CONNECTIONS", "LEAST",
+          "RESUMED", "STREAMS", "WAITING", "RESENT", "UP", "REFUSED/s", "BYTES IN/s"}) {
+        if (window_width == 0 || widest_line(table_text(rows, fields, "", false)) <= window_width) {
+            break;
+        }
+        std::erase_if(fields, [heading](const Field& field) { return field.heading == heading; });
+    }
+    return fields;
+}
+
 }  // namespace
 
 Json rates(const Json& before, const Json& after) {
@@ -178,7 +201,7 @@ Json rates(const Json& before, const Json& after) {
             {"refused", std::move(refused)}};
 }
 
-std::string top_text(const std::vector<Json>& routers, bool colour) {
+std::string top_text(const std::vector<Json>& routers, bool colour, std::size_t window_width) {
     Json machines = Json::array();
     Json terminals = Json::array();
     Json links = Json::array();
@@ -210,26 +233,28 @@ std::string top_text(const std::vector<Json>& routers, bool colour) {
             refusal["code"] = code;
         }
     }
-    std::string text = table_text(machines,
-                                  {{"MACHINE", "machineId"},
-                                   {"STATE", "state", Form::state},
-                                   {"UP", "uptime", Form::number},
-                                   {"IN/s", "receivedPerSecond", Form::rate},
-                                   {"FORWARDED/s", "forwardedPerSecond", Form::rate},
-                                   {"DELIVERED/s", "deliveredPerSecond", Form::rate},
-                                   {"REFUSED/s", "refusedPerSecond", Form::rate},
-                                   {"WAITING", "waiting", Form::count},
-                                   {"QUEUED", "queuedBytes", Form::bytes},
-                                   {"STREAMS", "streams", Form::count},
-                                   {"THEIR BYTES/s", "streamBytesPerSecond", Form::bytes},
-                                   {"TURN p50", "p50", Form::milliseconds},
-                                   {"p99", "p99", Form::milliseconds},
-                                   {"CPU %", "cpuPercent", Form::rate},
-                                   {"MEMORY", "residentBytes", Form::bytes}},
-                                  "no routers", colour);
-    const auto add = [&text, colour](const Json& rows, const std::vector<Field>& fields) {
-        text += rows.empty() ? "" : "\n" + table_text(rows, fields, "", colour);
+    std::string text = machines.empty() ? "no routers\n" : "";
+    const auto add = [&](const Json& rows, const std::vector<Field>& fields) {
+        if (!rows.empty()) {
+            text += (text.empty() ? "" : "\n") +
+                    table_text(rows, fields_that_fit(rows, fields, window_width), "", colour);
+        }
     };
+    add(machines, {{"MACHINE", "machineId"},
+                   {"STATE", "state", Form::state},
+                   {"UP", "uptime", Form::number},
+                   {"IN/s", "receivedPerSecond", Form::rate},
+                   {"FORWARDED/s", "forwardedPerSecond", Form::rate},
+                   {"DELIVERED/s", "deliveredPerSecond", Form::rate},
+                   {"REFUSED/s", "refusedPerSecond", Form::rate},
+                   {"WAITING", "waiting", Form::count},
+                   {"QUEUED", "queuedBytes", Form::bytes},
+                   {"STREAMS", "streams", Form::count},
+                   {"THEIR BYTES/s", "streamBytesPerSecond", Form::bytes},
+                   {"TURN p50", "p50", Form::milliseconds},
+                   {"p99", "p99", Form::milliseconds},
+                   {"CPU %", "cpuPercent", Form::rate},
+                   {"MEMORY", "residentBytes", Form::bytes}});
     add(terminals, {{"MACHINE", "router"},
                     {"TERMINAL", "name"},
                     {"CONNECTIONS", "connections", Form::number},

@@ -13,7 +13,9 @@ namespace jetway::console {
 // buckets, and null if nothing was forwarded or if it took longer than the last bound.
 envelope::Json rates(const envelope::Json& before, const envelope::Json& after);
 
-// Tables of routers, terminals, links and refusals.
-std::string top_text(const std::vector<envelope::Json>& routers, bool colour);
+// Tables of routers, terminals, links and refusals. A table that is wider than the window loses its
+// least important columns. A `window_width` of 0 stands for no limit.
+std::string top_text(const std::vector<envelope::Json>& routers, bool colour,
+                     std::size_t window_width = 0);
 
 }  // namespace jetway::console

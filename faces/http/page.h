@@ -1,4 +1,4 @@
-// The web page at /ui (docs/web-page.md). Its files are in page/. It gets its data from the admin API.
+// The web page at /ui (docs/admin.md). Its files are in page/. It gets its data from the admin API.
 #pragma once
 
 #include <optional>

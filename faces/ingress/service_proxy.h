@@ -1,5 +1,5 @@
 // The configuration of the HAProxy that a router runs for services with HTTP rules
-// (docs/http-rules.md). Both of its sides are Unix sockets of that router, and each connection
+// (docs/ingress.md). Both of its sides are Unix sockets of that router, and each connection
 // begins with a line of the PROXY protocol that stands for the caller.
 #pragma once
 

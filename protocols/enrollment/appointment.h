@@ -1,5 +1,5 @@
 // Appointment: the CA's statement of which machine is the issuer, and which is its standby
-// (docs/standby.md). It has the form of a revocation that covers nothing, so routers of every release
+// (docs/production.md). It has the form of a revocation that covers nothing, so routers of every release
 // store it and pass it on.
 #pragma once
 

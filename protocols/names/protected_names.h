@@ -1,5 +1,5 @@
 // ProtectedNames: decides which DNS names belong to services with an access rule, so that no other
-// service can take them (docs/access.md, "DNS names").
+// service can take them (docs/security.md, "DNS names").
 //
 // Any member can choose the names and domains of its own services. These would collide with `db`:
 //

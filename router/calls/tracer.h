@@ -1,5 +1,5 @@
 // Tracer: decides which envelopes and streams start a trace, and keeps this router's spans until
-// the daemon exports them (docs/tracing.md).
+// the daemon exports them (docs/admin.md).
 #pragma once
 
 #include <cstdint>

@@ -42,7 +42,7 @@ struct ControlRequest {
         return found != numbers.end() ? std::optional(found->second) : std::nullopt;
     }
 
-    // True if this request changes the router, which needs permission (docs/rights.md).
+    // True if this request changes the router, which needs permission (docs/security.md).
     bool changes_router() const;
 };
 

@@ -10,7 +10,7 @@
 // once. Requests that change the router don't wait, so whoever asks later sees the change. Only
 // their answers wait, until Storage has the change.
 //
-// It checks permissions (docs/rights.md). The functions that answer are in answers.h.
+// It checks permissions (docs/security.md). The functions that answer are in answers.h.
 #pragma once
 
 #include <algorithm>

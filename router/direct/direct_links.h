@@ -1,5 +1,5 @@
 // DirectLinks: connections with mutual TLS between two routers that aren't neighbours. They carry
-// only what one of the two sends to the other, while the mesh has a route (docs/direct-links.md).
+// only what one of the two sends to the other, while the mesh has a route (docs/networks.md).
 //
 //   HELLO ──► measuring ──► switching ──► in use ──► retiring ──► gone
 //             is it better?  new envelopes wait       `stop`: the other end takes back exactly

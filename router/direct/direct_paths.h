@@ -1,4 +1,4 @@
-// DirectPaths: gives traffic the shortest way that the network has (docs/direct-links.md). It decides
+// DirectPaths: gives traffic the shortest way that the network has (docs/networks.md). It decides
 // who may have a direct link, and keeps forwarding in step with the links.
 //
 //   own traffic ──► Demand ──┐

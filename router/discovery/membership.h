@@ -1,4 +1,4 @@
-// Membership: joins a router to the mesh, and keeps it there (docs/discovery.md).
+// Membership: joins a router to the mesh, and keeps it there (docs/networks.md).
 //
 //     seeds, etcd, recent neighbours ── Contacts ──► probe ──► a machine that we don't reach ──┐
 //     members that have answered (Dialable) ──► anchors, and more contacts                     │

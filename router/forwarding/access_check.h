@@ -1,4 +1,4 @@
-// AccessCheck: applies the access rules to an envelope whose destination is decided (docs/access.md).
+// AccessCheck: applies the access rules to an envelope whose destination is decided (docs/security.md).
 //
 // An envelope is protected if its destination, its source or its address for answers is. Then:
 //

@@ -1,4 +1,4 @@
-// The issuer's two decisions about the expiry of revocations (docs/revocations.md): which expiry a
+// The issuer's two decisions about the expiry of revocations (docs/joining.md): which expiry a
 // new revocation gets, and when the issuer signs the horizon that ends it.
 //
 // Promise: a horizon ends a revocation only when the issuer's clock has passed Expiry::at, and the

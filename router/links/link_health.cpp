@@ -1,4 +1,4 @@
-// The part of Peering that judges links: whether one is suspect, and its penalty (docs/wide-area.md).
+// The part of Peering that judges links: whether one is suspect, and its penalty (docs/networks.md).
 //
 //     a connection is silent ──► the end that dialled it dials again, beside it
 //        │                          │ connected, and the old one is still silent

@@ -1,4 +1,4 @@
-// LinkQuality: the penalty of a link for its delay and its loss (docs/wide-area.md).
+// LinkQuality: the penalty of a link for its delay and its loss (docs/networks.md).
 //
 // As in RFC 9616, the penalty grows with the round trip, is bounded, and has hysteresis. Our own
 // traffic causes queues and loss, too. If that counted, routes would flap: so a sample under load

@@ -53,7 +53,7 @@ public:
     bool has_old_router() const { return has_old_router_; }
     // True if a worker is up beyond the hop limit.
     bool has_one_too_far() const { return has_one_too_far_; }
-    // True if the workers are servers with slots (docs/servers.md).
+    // True if the workers are servers with slots (docs/jobs.md).
     bool has_servers() const { return has_servers_; }
 
 private:

@@ -1,4 +1,4 @@
-// The slots of a registered server (docs/servers.md). They are stored and announced as capabilities.
+// The slots of a registered server (docs/jobs.md). They are stored and announced as capabilities.
 #pragma once
 
 #include <algorithm>

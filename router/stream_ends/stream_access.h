@@ -1,5 +1,5 @@
 // StreamUse: who uses one end of a byte stream, and for what. The functions apply the access rules to
-// it (docs/access.md). Both ends of a stream apply them, so neither has to trust the other.
+// it (docs/security.md). Both ends of a stream apply them, so neither has to trust the other.
 #pragma once
 
 #include <cstdint>

@@ -1,4 +1,4 @@
-// Whether the connections to a service wait in its pool (docs/servers.md).
+// Whether the connections to a service wait in its pool (docs/jobs.md).
 #pragma once
 
 #include "envelope/envelope.h"

@@ -4,7 +4,7 @@
 // drain of a service. This class moves its bytes, also over TLS and WebSocket. Data stays packed.
 //
 // Calls wait for a connection until their deadline. Their errors are the library's: see
-// clients/README.md. Callbacks come at the end of a turn of the loop. They must not destroy the
+// docs/calls.md. Callbacks come at the end of a turn of the loop. They must not destroy the
 // Client, or call the functions under "Blocking".
 #pragma once
 

@@ -114,6 +114,14 @@ std::vector<WantedListener> wanted_listeners(const config::MachineConfig& machin
     }
     // `init --file` and `join --file` set up further routers, with their state beside the file.
     const bool is_further_router = !machine.security.issuer.empty() && machine.state == "state";
+    const auto is_on_this_host = [](const config::Address& address) {
+        return !address.is_unix_socket() && config::is_loopback_host(address.host);
+    };
+    const bool has_neighbour_on_this_host =
+        std::ranges::any_of(machine.listen, is_on_this_host) ||
+        std::ranges::any_of(machine.links, [&](const config::LinkConfig& link) {
+            return link.has_address && is_on_this_host(link.address);
+        });
     for (const config::Listener& http : machine.admin.listen) {
         if (machine.admin.configured || admin) {
             wanted.push_back({.serves = Serves::admin,
@@ -121,7 +129,7 @@ std::vector<WantedListener> wanted_listeners(const config::MachineConfig& machin
                               .write = http.write,
                               .may_fail = !machine.admin.configured,
                               .entrance = entrance_of(http, machine.name),
-                              .may_be_taken = is_further_router});
+                              .may_be_taken = is_further_router || has_neighbour_on_this_host});
         }
     }
     for (WantedListener& one : wanted) {

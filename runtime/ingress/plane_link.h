@@ -1,4 +1,4 @@
-// PlaneLink: the connection of an ingress to its control plane (docs/control-plane.md). It dials again
+// PlaneLink: the connection of an ingress to its control plane (docs/ingress.md). It dials again
 // as long as it exists.
 #pragma once
 

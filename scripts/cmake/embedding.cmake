@@ -1,4 +1,4 @@
-# For programs with a router inside (docs/embedding.md). The include paths of earlier releases work too:
+# For programs with a router inside (clients/cpp/README.md). The include paths of earlier releases work too:
 # "daemon/server.h", "router/control_requests.h", "faces/http/http.h", "runtime/io/loop.h".
 set(earlier_paths ${PROJECT_BINARY_DIR}/earlier-include)
 target_include_directories(jetway_daemon INTERFACE ${PROJECT_SOURCE_DIR}/runtime ${earlier_paths})

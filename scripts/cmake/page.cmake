@@ -1,4 +1,4 @@
-# Embeds the web page (docs/web-page.md) in the program: the files of faces/http/page, and D3 from its packages.
+# Embeds the web page (docs/admin.md) in the program: the files of faces/http/page, and D3 from its packages.
 set(d3_modules collection color dispatch ease timer quadtree interpolate selection transition drag force zoom)  # in order
 find_path(JETWAY_D3_MODULES d3-force/dist/d3-force.min.js PATHS /usr/share/nodejs NO_CMAKE_FIND_ROOT_PATH REQUIRED
   DOC "the folder with d3-force, d3-zoom and what they need: Debian's node-d3-force and node-d3-zoom")

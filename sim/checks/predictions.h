@@ -1,4 +1,4 @@
-// What docs/reliability.md predicts for a call that meets no fault, or a single one. Nothing here tries
+// What docs/correctness.md predicts for a call that meets no fault, or a single one. Nothing here tries
 // to explain what overlapping faults do together.
 #pragma once
 

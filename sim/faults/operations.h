@@ -1,5 +1,5 @@
 // Operations: the planned work of an operator, one task at a time. No call may fail because of it,
-// except as docs/reliability.md lists.
+// except as docs/correctness.md lists.
 //
 // Checked: a drain and a stopping worker come to an end, and no drain ends while a job runs.
 #pragma once

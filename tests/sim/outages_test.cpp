@@ -1,4 +1,4 @@
-// Real failures in a joined mesh: docs/outages.md.
+// Real failures in a joined mesh: docs/correctness.md.
 #include <doctest/doctest.h>
 
 #include "tests/sim/scenario.h"

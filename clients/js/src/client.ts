@@ -491,7 +491,9 @@ export class BaseClient {
         answer = result instanceof Reply ? packReply(result, trace) : { data: new Packed(encode(result)) };
       }
     } catch (error) {
-      answer = { error: this.#errorOf(error, work) };
+      const told = this.#errorOf(error, work);
+      told.message += error instanceof JetwayError ? "" : ": the handler's answer can't be encoded";
+      answer = { error: told };
     }
     this.#finish(work, answer, answer.data === undefined ? returnedAt : undefined); // packing takes time
   }

@@ -1,5 +1,5 @@
 /**
- * A call has failed. `code` says why, and whether the thing was done: see the README.
+ * A call has failed. `code` says why, and whether the thing was done: see errors.md in the manual.
  *
  * A handler that throws a JetwayError sends it to the one who asked.
  */

@@ -36,7 +36,7 @@ new_tuple = tuple.__new__  # makes a NamedTuple in a third of the time
 
 
 class JetwayError(Exception):
-    """Something failed. `code` says what, and whether it was done: see the README.
+    """Something failed. `code` says what, and whether it was done: see errors.md in the manual.
 
     Raise it in a handler, and whoever asked gets it with the same code and message.
     `at` says who refused: a machine or a service. `destination` is the address that was refused, if it is known.

@@ -326,7 +326,7 @@ class Services:
                     fields.update({"headers": trace.merged(headers, trace_of(envelope))} if headers else {})
                 packed = self._connection.pack(data)
             except Exception as problem:  # anything can be in `data`, and raise anything
-                error = JetwayError("failed", type(problem).__name__)
+                error = JetwayError("failed", f"{type(problem).__name__}: the handler's answer can't be encoded")
                 self._connection.note("error", "answer", f"the answer of {service.name if service else 'a service'} "
                                               f"can't be packed: {type(problem).__name__}")
         if error is not None:

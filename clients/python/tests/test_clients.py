@@ -119,7 +119,7 @@ class Asyncio(TestCase):
                     ("typed", "failed", "AttributeError", "typed@alpha"),
                     ("cancelled", "failed", "CancelledError", "cancelled@alpha"),
                     ("empty", "failed", "RuntimeError", "empty@alpha"),
-                    ("unpackable", "failed", "TypeError", "unpackable@alpha"),
+                    ("unpackable", "failed", "TypeError: the handler's answer can't be encoded", "unpackable@alpha"),
                     ("exits", "failed", "SystemExit", "exits@alpha")):
                 with self.subTest(destination), self.refuses_with(code) as refused:
                     await client.request(destination, 1)

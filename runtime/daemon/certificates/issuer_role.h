@@ -1,5 +1,5 @@
 // IssuerRole: makes this router the issuer, its standby or neither, as the newest Appointment says.
-// Without an appointment, `security.issuer` decides (docs/standby.md). A revoked machine is neither.
+// Without an appointment, `security.issuer` decides (docs/production.md). A revoked machine is neither.
 //
 // Only the issuer has `ca.key` in its folder, so the commands of any release follow the role, too.
 #pragma once

@@ -1,5 +1,5 @@
 // Discovery: does the lookups, probes and dials that discovery::Membership asks for, talks to etcd,
-// and tells the mesh this machine's address (docs/discovery.md).
+// and tells the mesh this machine's address (docs/networks.md).
 #pragma once
 
 #include <functional>

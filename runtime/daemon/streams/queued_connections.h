@@ -1,4 +1,4 @@
-// QueuedConnections: the connections that wait for a slot of a server (docs/servers.md).
+// QueuedConnections: the connections that wait for a slot of a server (docs/jobs.md).
 //
 // Each one is a streamed call in the service's pool. No byte leaves this router before a worker has
 // reached its server, so until then the call can be made again.

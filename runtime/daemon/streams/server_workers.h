@@ -1,5 +1,5 @@
 // ServerWorkers: attaches a worker for each healthy server with slots whose service is a pool
-// (docs/servers.md). A job is a connection of QueuedConnections, or a message that becomes an HTTP request.
+// (docs/jobs.md). A job is a connection of QueuedConnections, or a message that becomes an HTTP request.
 #pragma once
 
 #include <map>

@@ -1,4 +1,4 @@
-// ServiceProxy: lets a HAProxy apply the HTTP rules of services (docs/http-rules.md).
+// ServiceProxy: lets a HAProxy apply the HTTP rules of services (docs/ingress.md).
 //
 //     program ──► router ──► HAProxy ──► router ──► a byte stream to the chosen instance
 //

@@ -3,7 +3,7 @@
 //     jetway-embedded deployment.yml machine-a ./a.sock &
 //     jetway request greeter Ada --socket ./a.sock
 //
-// It serves until SIGTERM or Ctrl-C. docs/embedding.md explains the parts.
+// It serves until SIGTERM or Ctrl-C. clients/cpp/README.md explains the parts.
 #include <csignal>
 #include <cstdio>
 #include <memory>

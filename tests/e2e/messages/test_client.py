@@ -280,10 +280,11 @@ class Verbs(OneMachine):
                 self.assertIn(f"jetway {verb}", self.jetway(verb, "--help").stdout)
 
     def test_help_shows_no_notation_of_the_parser(self):
-        verbs = re.findall(r"^  (\w[\w-]*)  ", self.jetway("--help").stdout, re.MULTILINE)
+        verbs = re.findall(r"^  (\w[\w-]*)  ", self.jetway("help", "--all").stdout, re.MULTILINE)
         self.assertGreater(len(verbs), 50)
         for verb in verbs:
             with self.subTest(verb):
+                self.assertLessEqual(max(map(len, self.jetway(verb, "--help").stdout.splitlines())), 80)
                 self.assertNotRegex(self.jetway(verb, "--help").stdout,
                                     r"INT\b(?<!SIGINT)|TEXT[:=]|REQUIRED|Excludes:|Needs:|Env:|Option Group|\{\d+\}")
         words = " ".join(self.jetway("serve", "--help").stdout.split())
@@ -293,6 +294,8 @@ class Verbs(OneMachine):
     def test_help_leads_with_what_a_newcomer_needs_and_fits_80_columns(self):
         text = self.jetway("--help").stdout
         self.assertLessEqual(max(map(len, text.splitlines())), 80)
+        self.assertLess(len(text.splitlines()), 24)
+        self.assertIn("jetway help --all", text)
         first_screen = "\n".join(text.splitlines()[:20])
         self.assertEqual(re.findall(r"^  (\w+)  ", first_screen, re.MULTILINE),
                          "up run serve listen request send routes debug doctor init invite join".split())

@@ -106,6 +106,19 @@ TEST_SUITE("console.top") {
         CHECK(text.find('\n', heading) - text.rfind('\n', heading) <= 81);
     }
 
+    TEST_CASE("a window of 80 columns has all tables, with CPU and memory") {
+        Json after = answer(2'000, 1);
+        after["machineId"] = "camera-at-the-door";
+        const std::string text = top_text({rates({}, after)}, false, 80);
+        for (std::size_t at = 0; at < text.size(); at = text.find('\n', at) + 1) {
+            CHECK(text.find('\n', at) - at <= 80);
+        }
+        for (const std::string part : {"CPU %", "MEMORY", "to-b", "ROUND TRIP"}) {
+            CHECK(text.find(part) != std::string::npos);
+        }
+        CHECK(top_text({rates({}, after)}, false).find("TURN p50") != std::string::npos);
+    }
+
     TEST_CASE("any answer gives tables") {
         for (const char* wrong : {"null", "[]", "{\"terminals\": 3, \"links\": [null, 1]}",
                                   "{\"envelopes\": [], \"forwarding\": {\"counts\": [\"x\"]}}"}) {

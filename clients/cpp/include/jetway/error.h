@@ -23,7 +23,7 @@ inline SendFailure& send_failure_of(JetwayError& error);
 
 }  // namespace detail
 
-// A failure with its code, such as `timeout`. README.md lists the codes, and says for each whether the
+// A failure with its code, such as `timeout`. errors.md lists the codes, and says for each whether the
 // request may have been carried out. Throw one in a handler to refuse a request: the asker gets it.
 class JetwayError : public std::runtime_error {
 public:

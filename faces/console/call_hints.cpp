@@ -1,0 +1,55 @@
+#include "faces/console/call_hints.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <set>
+
+#include "base/near_miss.h"
+#include "envelope/address.h"
+#include "faces/console/fields.h"
+
+namespace jetway::console {
+
+std::string misspelling_hint(const envelope::Json& services, std::string_view destination) {
+    const envelope::Address address = envelope::split_address(destination);
+    std::set<std::string> names;
+    std::set<std::string> machines;  // that have the service
+    std::set<std::string> all_machines;
+    for (const envelope::Json& row : list_at(services, "services")) {
+        names.insert(text_at(row, "name"));
+        all_machines.insert(text_at(row, "machineId"));
+        if (text_at(row, "name") == address.service) {
+            machines.insert(text_at(row, "machineId"));
+        }
+    }
+    std::optional<std::string> meant;
+    if (machines.empty()) {
+        if ((meant = base::near_miss(address.service, {names.begin(), names.end()}))) {
+            *meant += destination.substr(address.service.size());
+        }
+    } else if (!address.everywhere() && !all_machines.contains(std::string(address.machine))) {
+        if ((meant = base::near_miss(address.machine, {machines.begin(), machines.end()}))) {
+            meant->insert(0, std::string(address.service) + "@");
+        }
+    }
+    return meant ? "did you mean `" + *meant + "`?" : "";
+}
+
+std::string busy_instance_hint(const envelope::Json& services, std::string_view destination,
+                               std::string_view policy) {
+    const std::string kind(policy.substr(0, policy.find(' ')));
+    const auto count =
+        std::ranges::count_if(list_at(services, "services"), [&](const envelope::Json& row) {
+            return text_at(row, "name") == destination && text_at(row, "health") == "up" &&
+                   flag_at(row, "reachable");
+        });
+    if (count < 2 || kind.empty() || kind == "pool" || kind == "least-conn") {
+        return {};
+    }
+    const std::string service(destination);
+    return service + " has " + std::to_string(count) + " instances, but its policy `" + kind +
+           "` doesn't avoid a busy one. After `jetway policy " + service +
+           " pool`, each call goes to a free instance, and with `least-conn` to the least busy one";
+}
+
+}  // namespace jetway::console
