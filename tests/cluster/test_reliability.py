@@ -17,7 +17,7 @@ from tests.cluster.five import FAKETIME, MACHINES, Five, pause_for
 from tests.fixtures.systems.engine import ROOT, until
 
 COLUMNS = ("requests", "answered", "refused:", "unanswered:", "twice", "slowest", "rerouting", "recovery", "links up")
-PAGE = ROOT / "docs" / "reliability.md"
+PAGE = ROOT / "docs" / "correctness.md"
 MOST_AROUND, MOST_REST, MOST_LINKS = 5.0, 10.0, 15.0  # seconds: longest allowed recovery times on a busy host
 SLACK = 1.0  # seconds: how long a request can be inside a router or on its way there
 
@@ -279,17 +279,17 @@ class Reliability(TestCase):
 
 
 def page(rows):
-    """The page with a new date and new rows in its measured table."""
+    """The page with a new caption and new rows in its measured table."""
     with open("/proc/cpuinfo", encoding="utf-8") as cpuinfo:
         model = next((line.partition(":")[2].strip() for line in cpuinfo if line.startswith("model name")), "CPU unknown")
     host = f"{model}, {os.cpu_count()} cores"
-    build = f"a development build of {(ROOT / 'VERSION').read_text().strip()}"
+    version = (ROOT / "VERSION").read_text().strip()
     table = ""
     for row in rows:
         failed = f"{listed(row['codes'] + row['excuses'])} of {row['requests']}"
         table += f"| {row['fault']} | {failed} | {row['repeated']} | {row['slowest']:.2f} |\n"
     text, count = re.subn(r"Measured on .*\n(\n\|.*\n\|.*\n)(?:\|.*\n)+",
-                          lambda old: f"Measured on {datetime.date.today()} with {build}: {host}.\n{old[1]}{table}",
+                          lambda old: f"Measured on {host}, with version {version}.\n{old[1]}{table}",
                           PAGE.read_text())
     assert count == 1, f"{PAGE} has {count} measured tables"
     return text

@@ -80,7 +80,7 @@ struct Pair {
 };
 
 std::vector<std::vector<std::string>> documented_rows() {
-    std::ifstream page(std::string(source_root) + "/docs/reliability.md");
+    std::ifstream page(std::string(source_root) + "/docs/correctness.md");
     std::vector<std::vector<std::string>> rows;
     bool is_inside = false;
     for (std::string line; std::getline(page, line);) {

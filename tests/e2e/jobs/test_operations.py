@@ -290,7 +290,7 @@ class Operations(unittest.TestCase):
     def test_the_documentation_lists_exactly_the_exceptions(self):
         rows = [f"| {', '.join(operations)} | {', '.join(kinds)} | {stages} | {result} |"
                 for operations, kinds, stages, result in EXCEPTIONS]
-        page = (ROOT / "docs/reliability.md").read_text()
+        page = (ROOT / "docs/correctness.md").read_text()
         section = page.partition("\n## Restarts and upgrades\n")[2].partition("\n## ")[0]
         self.assertEqual(re.findall(r"^\|.*", section, re.M)[2:], rows)
 
