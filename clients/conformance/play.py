@@ -89,7 +89,7 @@ class Play:
         elif method := getattr(self, f"_{who}_{verb}", None):
             await method(patience, *rest)
         else:
-            raise ScriptError(f"there is no step `{who} {verb}`: see README.md")
+            raise ScriptError(f"there is no step `{who} {verb}`: see docs/write-a-client.md")
 
     # The client
 

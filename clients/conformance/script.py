@@ -1,4 +1,4 @@
-"""The language of the scripts: README.md describes it."""
+"""The language of the scripts: docs/write-a-client.md describes it."""
 
 import json
 import re

@@ -155,7 +155,7 @@ Value from_json(const json& value) {
 
 // --- The library's reader of frames
 
-// Reads the bytes in pieces of `size`. Returns what they mean, as `frames` in README.md.
+// Reads the bytes in pieces of `size`. Returns the answer to `frames`: docs/write-a-client.md.
 json read_frames(const Bytes& bytes, std::size_t size) {
     static const std::vector<std::string> names{"",       "HELLO",   "ENVELOPE", "ANNOUNCE", "ACK",
                                                 "PING",   "PONG",    "ATTACH",   "DETACH",   "HOLD",

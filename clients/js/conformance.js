@@ -174,7 +174,7 @@ function readFrames(pieces) {
   return { frames };
 }
 
-// Marks what JSON can't say, as clients/conformance/README.md describes it.
+// Marks what JSON can't say, as docs/write-a-client.md describes it.
 function toJson(value) {
   if (typeof value === "bigint") {
     return { $int: String(value) };

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The driver for the conformance tests: see clients/conformance/README.md.
+"""The driver for the conformance tests: see docs/write-a-client.md.
 
     clients/conformance/run clients/python/conformance.py               # the client for asyncio
     clients/conformance/run --without cancel clients/python/conformance.py --blocking
