@@ -61,11 +61,13 @@ class FirstExamples(TestCase):
     def follow(self, page, steps, machines):
         self.world.write("deployment.yml", pages.block_with(page, "machines:"))
         routers = [types.SimpleNamespace(machine=name, socket=self.folder / f"{name}.sock") for name in machines]
-        (_, check, valid), *examples, (_, stop, _) = steps
-        self.check_step(check, valid)
+        *examples, (_, stop, _) = steps
         for _, command, shown in examples:
             self.check_step(command, shown)
-            await_settled(routers, fully_linked="jetway run" in command)  # gossip is faster than a reader
+            if command.endswith("adder.py &"):
+                self.paste("until jetway explain adder; do sleep 0.1; done")
+            if "jetway check" not in command:  # gossip is faster than a reader
+                await_settled(routers, fully_linked="jetway run" in command or "jetway up" in command)
         self.assertEqual(self.paste(stop), 0)
         self.shell.stdin.write(b"wait; exit\n")
         self.shell.stdin.flush()
@@ -73,7 +75,8 @@ class FirstExamples(TestCase):
 
     def test_the_readme(self):
         steps = [step for step in pages.steps("README.md") if not step[0] and "docker" not in step[1]]
-        self.assertGreaterEqual(len(steps), 12)
+        self.assertGreaterEqual(len(steps), 11)
+        self.world.write("adder.py", pages.block_with("README.md", "import Client"))
         self.follow("README.md", steps, "abc")
 
     def test_the_tutorial(self):

@@ -5,7 +5,7 @@ import unittest
 
 from tests.fixtures.harness import ROOT
 
-PAGES = [page for pattern in ("*.md", "docs/*.md", "clients/README.md", "clients/*/README.md", "deploy/**/README.md")
+PAGES = [page for pattern in ("*.md", "docs/*.md", "clients/*/README.md", "deploy/**/README.md")
          for page in sorted(ROOT.glob(pattern))]
 
 
@@ -37,6 +37,8 @@ class Manual(unittest.TestCase):
         rows = re.findall(r"^\| \[.*?\]\((.*?)\)", prose_of(ROOT / "docs/README.md"), re.MULTILINE)
         listed = {(ROOT / "docs" / link).resolve() for link in rows}
         self.assertEqual(len(listed), len(rows), "a page is listed twice")
+        for title, link in re.findall(r"^\| \[(.*?)\]\((.*?)\)", prose_of(ROOT / "docs/README.md"), re.MULTILINE):
+            self.assertEqual((ROOT / "docs" / link).read_text().partition("\n")[0], f"# {title}")
         self.assertEqual(set(PAGES) - listed, {ROOT / "README.md", ROOT / "docs/README.md"})
 
 
