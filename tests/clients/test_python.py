@@ -40,7 +40,7 @@ class Installed(TestCase):
         display = self.world.process("topics", sys.executable, "-uc", topics, env=environment)
         display.expected = (-signal.SIGTERM,)
         until(lambda: "temp/hall 21.5 " in display.text(), 30, "the example's own value")
-        to_the_router, = programs_in("clients/README.md")
+        to_the_router, = (program for program in programs_in("docs/calls.md") if "router@machine-a" in program)
         python("-c", request + "client = Client()\n" + to_the_router)
 
 

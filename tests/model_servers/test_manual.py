@@ -13,7 +13,7 @@ from tests.fixtures.harness import BINARY, TestCase, run_program, until
 from tests.fixtures.meshes.sites import SiteMesh, why_no_sites
 from tests.model_servers import alphabet_model, tools
 
-STEPS = [step for _, text in pages.blocks("docs/servers.md") for step in pages.session(text)]
+STEPS = [step for _, text in pages.blocks("docs/jobs.md") for step in pages.session(text)]
 PATIENCE = 120
 TOKENS = 60
 SERVER_SETTINGS = ("LLAMA_ARG_THREADS=1", "OLLAMA_NO_CLOUD=1")

@@ -126,7 +126,7 @@ class Line(Programs, TestCase):
 
     def test_the_first_example_of_the_guide(self):
         self.serve()
-        script = self.python(self.first, block_with("docs/messages.md", "def report"))
+        script = self.python(self.first, block_with("docs/calls.md", "def report"))
         script.wanted = True
         self.assertEqual((script.wait(30), script.text(), len(self.runs)), (0, "", 1000))
 
