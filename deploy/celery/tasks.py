@@ -1,4 +1,4 @@
-"""Celery tasks whose queue is a Redis behind `jetway agent --forward`: see README.md."""
+"""Celery tasks whose queue is a Redis behind `jetway agent --forward`: see deploy/README.md."""
 
 import os
 

@@ -1,5 +1,5 @@
 # Five machines in a ring, with two paths between any two. Each link has its own network, so you can
-# cut one link and keep the others. README.md in this folder says how to use it.
+# cut one link and keep the others. deploy/README.md says how to use it.
 
 x-jetway: &jetway
   image: ${JETWAY_IMAGE:-jetway}

@@ -1,5 +1,5 @@
 # Three machines in a line: machine-a and machine-c share no network, and reach each other through
-# machine-b. README.md in this folder says how to use it.
+# machine-b. deploy/README.md says how to use it.
 
 x-jetway: &jetway
   image: ${JETWAY_IMAGE:-jetway}

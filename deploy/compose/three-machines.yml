@@ -1,5 +1,5 @@
 # The three machines of deployments/three-machines.yml: each has a router and its services.
-# README.md in this folder says how to use it.
+# deploy/README.md says how to use it.
 #
 # Each service has its own container. It reaches the router of its machine over a Unix socket, in a
 # volume that both containers share.

@@ -1,11 +1,11 @@
 """The small image, and deploy/compose/agents with the commands of its README."""
 
 import json
-import re
 import shlex
 import tarfile
 import unittest
 
+from tests.fixtures.pages import block_with
 from tests.kubernetes.images import AGENT, BUNDLE, EXAMPLE, PREFIX, engine_with_images, run, with_test_images
 from tests.kubernetes.kube import until
 
@@ -39,7 +39,8 @@ class Compose(unittest.TestCase):
     def test_the_example_serves_calls_and_scales(self) -> None:
         for name in ("docker-compose.yml", "Dockerfile", "mesh.yml"):
             (self.folder / name).write_text(with_test_images((EXAMPLE / name).read_text()))
-        start, call, scale = re.findall(r"```sh\n(.*?)```", (EXAMPLE / "README.md").read_text(), re.DOTALL)
+        start, call, scale = (block_with("deploy/README.md", words)
+                              for words in ("hub apply", "request upper", "--scale worker=1"))
         self.addCleanup(lambda: print(self.paste("docker compose logs; docker compose down --volumes --rmi local")))
         self.paste(start)
         self.has_members("hub", "web", "worker", "worker", "worker")

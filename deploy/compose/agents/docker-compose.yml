@@ -1,4 +1,4 @@
-# An encrypted mesh with a sidecar and a pool of workers. README.md has the commands.
+# An encrypted mesh with a sidecar and a pool of workers. deploy/README.md has the commands.
 x-hardened: &hardened
   read_only: true
   cap_drop: [ALL]

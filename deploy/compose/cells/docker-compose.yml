@@ -1,4 +1,4 @@
-# External requests are routed to a cell by a routing key. README.md in this folder says how to try it.
+# External requests are routed to a cell by a routing key. deploy/README.md says how to try it.
 #
 #   router       HAProxy. It proxies the requests.
 #   ingress      Jetway. It gives HAProxy the rules of config/routing.json, and may stop at any time.
