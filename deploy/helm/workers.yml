@@ -1,4 +1,4 @@
-# The workers of the pool `upper`: docs/kubernetes.md. Each pod is a member of the mesh, and needs no gateway.
+# The workers of the pool `upper`: docs/containers.md. Each pod is a member of the mesh, and needs no gateway.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

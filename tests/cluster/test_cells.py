@@ -1,4 +1,4 @@
-"""Runs the cells of deploy/compose/cells with the commands of its README."""
+"""Runs the cells of deploy/compose/cells with the commands of deploy/README.md."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""Runs the clusters of deploy/compose unchanged, with the commands of its README."""
+"""Runs the clusters of deploy/compose unchanged, with the commands of deploy/README.md."""
 
 import unittest
 

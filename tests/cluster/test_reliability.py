@@ -1,6 +1,6 @@
 """Causes one fault after another in a mesh of five real routers in containers, while clients send numbered requests.
 
-JETWAY_WRITE_RELIABILITY=1 replaces the measured table in docs/reliability.md.
+JETWAY_WRITE_RELIABILITY=1 replaces the measured table in docs/correctness.md.
 """
 
 import collections

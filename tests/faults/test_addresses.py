@@ -1,4 +1,4 @@
-"""Where joined machines listen, and at which addresses the others find them: docs/discovery.md."""
+"""Where joined machines listen, and at which addresses the others find them: docs/networks.md."""
 
 import socket
 import unittest

@@ -1,4 +1,4 @@
-"""Direct links through Linux NATs, and when their path fails: docs/direct-links.md.
+"""Direct links through Linux NATs, and when their path fails: docs/networks.md.
 
 With JETWAY_LONG=1, the stream has 2 GiB. tests/bench/direct counts how often the attempts succeed.
 """

@@ -1,4 +1,4 @@
-"""The issuer loses its power and its disk under load: docs/standby.md."""
+"""The issuer loses its power and its disk under load: docs/production.md."""
 
 import shutil
 import signal

@@ -1,4 +1,4 @@
-"""Power loss and forgetful NATs, with the real kernel and a real PostgreSQL: docs/outages.md.
+"""Power loss and forgetful NATs, with the real kernel and a real PostgreSQL: docs/correctness.md.
 
 With JETWAY_LONG=1, the hub is off for ten minutes, of which three are quiet.
 """

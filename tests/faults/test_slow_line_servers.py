@@ -1,4 +1,4 @@
-"""A server with slots behind a slow line, which curl calls by its name: docs/servers.md."""
+"""A server with slots behind a slow line, which curl calls by its name: docs/jobs.md."""
 
 import json
 import re

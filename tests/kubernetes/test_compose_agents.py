@@ -1,4 +1,4 @@
-"""The small image, and deploy/compose/agents with the commands of its README."""
+"""The small image, and deploy/compose/agents with the commands of deploy/README.md."""
 
 import json
 import shlex

@@ -1,4 +1,4 @@
-"""Pastes docs/servers.md with a real llama-server and a real Ollama. No route leads out of the machines' network."""
+"""Pastes docs/jobs.md with a real llama-server and a real Ollama. No route leads out of the machines' network."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""Access rules for 9P servers under /svc: docs/access.md."""
+"""Access rules for 9P servers under /svc: docs/security.md."""
 
 import unittest
 

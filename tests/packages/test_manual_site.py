@@ -55,7 +55,7 @@ class Site(unittest.TestCase):
         tab.open(base + "docs/concepts.html")
         until(lambda: "Type to start" in tab.text(".md-search-result__meta"), 120, "the search index", every=0.2)
         sections = [text.strip() for text in tab.all(".md-nav--primary > ul > li > label")]
-        self.assertEqual(sections, ["Tutorials", "Guides", "Reference", "Internals"])
+        self.assertEqual(sections, ["Start", "Write programs", "Connect servers", "Operate", "Reference", "Contribute"])
         tab.click(".md-search__input")
         tab.press(*"no-route")
         wanted = re.compile(re.escape(base) + r"docs/errors\.html\?h=no-route#no-route$")

@@ -1,4 +1,4 @@
-"""The folder of scripts/release, and its install script: docs/releasing.md and docs/install.md."""
+"""The folder of scripts/release, and its install script: docs/building.md and docs/install.md."""
 
 import shutil
 import sys

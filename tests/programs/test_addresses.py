@@ -1,4 +1,4 @@
-"""IPv6, several ports, and finding services by what they can do: docs/names.md."""
+"""IPv6, several ports, and finding services by what they can do: docs/streams.md."""
 
 import json
 import unittest

@@ -1,4 +1,4 @@
-"""HTTP rules between services, with curl and nginx on three machines: docs/http-rules.md."""
+"""HTTP rules between services, with curl and nginx on three machines: docs/ingress.md."""
 
 import contextlib
 import http.server

@@ -1,4 +1,4 @@
-"""One trace from the ingress through two services and three routers: docs/tracing.md."""
+"""One trace from the ingress through two services and three routers: docs/admin.md."""
 
 import json
 import os

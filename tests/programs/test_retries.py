@@ -1,4 +1,4 @@
-"""Retries and balancing with a real HAProxy, between services and at the ingress: docs/http-rules.md."""
+"""Retries and balancing with a real HAProxy, between services and at the ingress: docs/ingress.md."""
 
 import collections
 import concurrent.futures

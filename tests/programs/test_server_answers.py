@@ -1,4 +1,4 @@
-"""How a pool judges its servers, and which requests hold a slot: docs/servers.md."""
+"""How a pool judges its servers, and which requests hold a slot: docs/jobs.md."""
 
 import contextlib
 import http.client

@@ -1,4 +1,4 @@
-"""A chunked answer that breaks off: docs/servers.md."""
+"""A chunked answer that breaks off: docs/jobs.md."""
 
 import socket
 

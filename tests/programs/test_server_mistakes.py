@@ -1,4 +1,4 @@
-"""Slots without a pool, and pools with mixed kinds of workers: docs/servers.md."""
+"""Slots without a pool, and pools with mixed kinds of workers: docs/jobs.md."""
 
 import json
 import signal

@@ -1,4 +1,4 @@
-"""Servers with slots: docs/servers.md."""
+"""Servers with slots: docs/jobs.md."""
 
 import http.client
 import json

@@ -1,4 +1,4 @@
-"""The page at /ui, in Chromium: docs/web-page.md."""
+"""The page at /ui, in Chromium: docs/admin.md."""
 
 import json
 import re

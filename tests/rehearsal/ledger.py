@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from tests.rehearsal.layout import CALLERS, SERVERS, SLOTS
 from tests.rehearsal.predictions import TRANSIT_SECONDS, Failure, Fault, predicts
 
-# What docs/testing.md calls each kind. A request to a server with slots is a connection of its own.
+# What CONTRIBUTING.md calls each kind. A request to a server with slots is a connection of its own.
 KINDS = {"request": "request", "protected": "request", "forbidden": "request", "job": "job", "stream": "streamed call",
          "hairpin": "message", "event": "message", "http": "HTTP", "sql": "TCP", "training": "job with reruns",
          "batch": "job with reruns", "map": "map", "completion": "TCP", "staged": "message", "topic": "message"}
@@ -77,7 +77,7 @@ class Call:
         if self.ended is None:
             yield "it has never ended", failure("loss", self.began + OUTCOME_SECONDS_MAX)
         elif self.kind == "completion" and self.code == "504":
-            # A lost server's requests fail (docs/servers.md). Before the answer's head, a status replaces the reset.
+            # A lost server's requests fail (docs/jobs.md). Before the answer's head, a status replaces the reset.
             yield self.error, failure("reset", self.ended)
         elif self.error:
             yield self.error, failure(self.code, self.ended)

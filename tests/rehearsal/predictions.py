@@ -1,4 +1,4 @@
-"""Says whether the table in docs/testing.md predicts a failed call. No other failure is excused."""
+"""Says whether the table in CONTRIBUTING.md predicts a failed call. No other failure is excused."""
 
 import dataclasses
 import math

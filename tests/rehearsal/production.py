@@ -161,7 +161,7 @@ class Production:
         self.public.remove("hub")
 
     def promote_standby(self) -> None:
-        """Follows docs/standby.md."""
+        """Follows docs/production.md."""
         self.issuer = self.systems["second"]
         self.issuer.shell("jetway standby --promote; jetway revoke hub")
         self.apply()

@@ -1,7 +1,7 @@
 """Rehearses production: an installed mesh carries every kind of call, while it is maintained and while parts fail.
 
 It begins with the last release, upgrades each machine, and ends with the issuer's loss for good. It fails if a call
-fails that docs/testing.md doesn't predict, if a call is unaccounted for, or if a router crashes or its needs keep
+fails that CONTRIBUTING.md doesn't predict, if a call is unaccounted for, or if a router crashes or its needs keep
 growing.
 """
 

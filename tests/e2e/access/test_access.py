@@ -1,4 +1,4 @@
-"""Access rules, on every path to a service: docs/access.md."""
+"""Access rules, on every path to a service: docs/security.md."""
 
 import http.server
 import shutil

@@ -1,4 +1,4 @@
-"""What a relay can do to protected services, and what its death does: docs/access.md."""
+"""What a relay can do to protected services, and what its death does: docs/security.md."""
 
 import hashlib
 import random

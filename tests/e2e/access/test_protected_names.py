@@ -1,4 +1,4 @@
-"""No member can lead a name of a protected service to itself: docs/access.md, "DNS names"."""
+"""No member can lead a name of a protected service to itself: docs/security.md, "DNS names"."""
 
 import http.server
 import shutil

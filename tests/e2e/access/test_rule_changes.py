@@ -59,7 +59,7 @@ class Histories(AppliedMesh):
         return self.lists("offer", "store", caller, service)
 
     def is_allowed(self, caller: str, service: str) -> bool:
-        """What docs/access.md says of routers that start with the present files."""
+        """What docs/security.md says of routers that start with the present files."""
         rules = [self.rule(file, service) for file in (self.shared, self.own[caller], self.own["store"])]
         lacks_tunnel = rules[:2] == [None, None] and rules[2] is not None
         return not lacks_tunnel and self.is_offered(caller, service) and self.lists("call", caller, caller, service)

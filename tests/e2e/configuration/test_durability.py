@@ -1,5 +1,5 @@
 """What a command has confirmed is on the disk, a command that was cut off can be run again, and commands that run
-at once take turns: docs/state.md."""
+at once take turns: docs/mesh.md."""
 
 import concurrent.futures
 import fcntl

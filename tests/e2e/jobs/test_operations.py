@@ -1,4 +1,4 @@
-"""Every kind of call, in every stage, crossed with every planned operation: docs/reliability.md.
+"""Every kind of call, in every stage, crossed with every planned operation: docs/correctness.md.
 
 Each operation has a mesh of its own, and they run side by side. Every job must run once and have one outcome, except
 for the cells in EXCEPTIONS. test_operations_faults.py has the faults that nobody plans.

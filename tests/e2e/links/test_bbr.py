@@ -1,4 +1,4 @@
-"""Links ask the kernel for BBR: docs/wide-area.md."""
+"""Links ask the kernel for BBR: docs/networks.md."""
 
 import re
 import unittest

@@ -1,4 +1,4 @@
-"""Direct links in a joined mesh: docs/direct-links.md. Two machines that relay nothing are never neighbours."""
+"""Direct links in a joined mesh: docs/networks.md. Two machines that relay nothing are never neighbours."""
 
 import contextlib
 import json

@@ -1,4 +1,4 @@
-"""Meshes without a CA stay apart when a machine moves between them: docs/discovery.md."""
+"""Meshes without a CA stay apart when a machine moves between them: docs/networks.md."""
 
 import json
 import unittest

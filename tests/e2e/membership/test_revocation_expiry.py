@@ -1,4 +1,4 @@
-"""Revocations expire: docs/revocations.md."""
+"""Revocations expire: docs/joining.md."""
 
 import json
 import re

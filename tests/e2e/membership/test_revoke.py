@@ -1,4 +1,4 @@
-"""`jetway revoke`: docs/revocations.md."""
+"""`jetway revoke`: docs/joining.md."""
 
 import json
 import shutil

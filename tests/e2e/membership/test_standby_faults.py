@@ -1,4 +1,4 @@
-"""The issuer is revoked, damaged, restored from a backup, or starts again with a new CA: docs/standby.md."""
+"""The issuer is revoked, damaged, restored from a backup, or starts again with a new CA: docs/production.md."""
 
 import shutil
 

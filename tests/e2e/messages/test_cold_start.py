@@ -1,4 +1,4 @@
-"""A member's router starts after a kill, and gets calls before it has a link: docs/reliability.md."""
+"""A member's router starts after a kill, and gets calls before it has a link: docs/correctness.md."""
 
 import signal
 import time

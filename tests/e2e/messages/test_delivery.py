@@ -1,4 +1,4 @@
-"""docs/messages.md and `wait`, with real programs. The simulator has the combinations of faults."""
+"""docs/calls.md and `wait`, with real programs. The simulator has the combinations of faults."""
 
 import concurrent.futures
 import contextlib

@@ -1,4 +1,4 @@
-"""`jetway topics`, and topics in `doctor`, the admin API and the metrics: docs/debugging.md."""
+"""`jetway topics`, and topics in `doctor`, the admin API and the metrics: docs/errors.md."""
 
 import json
 import os

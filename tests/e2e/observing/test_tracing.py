@@ -1,4 +1,4 @@
-"""Spans of envelopes and streams, and what a bad collector costs: docs/tracing.md."""
+"""Spans of envelopes and streams, and what a bad collector costs: docs/admin.md."""
 
 import signal
 import ssl

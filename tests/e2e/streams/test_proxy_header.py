@@ -1,4 +1,4 @@
-"""The header of the PROXY protocol, as its specification and nginx read it: docs/access.md."""
+"""The header of the PROXY protocol, as its specification and nginx read it: docs/security.md."""
 
 import os
 import shutil
