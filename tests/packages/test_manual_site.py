@@ -35,7 +35,7 @@ class Site(unittest.TestCase):
 
     def test_every_link_leads_to_a_file_of_the_site(self):
         self.assertEqual([file for file in self.site.rglob("*") if file.is_symlink()], [])
-        for name in ("index", "SECURITY", "docs/commands", "clients/python/index", "deploy/compose/index"):
+        for name in ("index", "SECURITY", "docs/commands", "clients/python/index", "deploy/index"):
             self.assertTrue((self.site / f"{name}.html").is_file(), name)
         for page in self.site.rglob("*.html"):
             for tag, link in set(re.findall(r'<(\w+)[^<>]* (?:href|src)="([^"#]+)', page.read_text())):
@@ -55,7 +55,7 @@ class Site(unittest.TestCase):
         tab.open(base + "docs/concepts.html")
         until(lambda: "Type to start" in tab.text(".md-search-result__meta"), 120, "the search index", every=0.2)
         sections = [text.strip() for text in tab.all(".md-nav--primary > ul > li > label")]
-        self.assertEqual(sections, ["Tutorials", "Guides", "Reference", "Internals"])
+        self.assertEqual(sections, ["Start", "Write programs", "Connect servers", "Operate", "Reference", "Contribute"])
         tab.click(".md-search__input")
         tab.press(*"no-route")
         wanted = re.compile(re.escape(base) + r"docs/errors\.html\?h=no-route#no-route$")

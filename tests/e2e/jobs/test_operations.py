@@ -1,4 +1,4 @@
-"""Every kind of call, in every stage, crossed with every planned operation: docs/reliability.md.
+"""Every kind of call, in every stage, crossed with every planned operation: docs/correctness.md.
 
 Each operation has a mesh of its own, and they run side by side. Every job must run once and have one outcome, except
 for the cells in EXCEPTIONS. test_operations_faults.py has the faults that nobody plans.
@@ -290,7 +290,7 @@ class Operations(unittest.TestCase):
     def test_the_documentation_lists_exactly_the_exceptions(self):
         rows = [f"| {', '.join(operations)} | {', '.join(kinds)} | {stages} | {result} |"
                 for operations, kinds, stages, result in EXCEPTIONS]
-        page = (ROOT / "docs/reliability.md").read_text()
+        page = (ROOT / "docs/correctness.md").read_text()
         section = page.partition("\n## Restarts and upgrades\n")[2].partition("\n## ")[0]
         self.assertEqual(re.findall(r"^\|.*", section, re.M)[2:], rows)
 
