@@ -176,7 +176,7 @@ std::vector<Setting> make_settings() {
                 "most [two links](networks.md#nat-and-firewalls)."),
         setting("state", Text{"the path of a folder"}, FIELD(state),
                 "Where the router keeps its persistent state: "
-                "[decisions](services.md#runtime-overrides), "
+                "[overrides](services.md#runtime-overrides), "
                 "revocations, `mesh.yml`, the members, DNS domains, virtual IPs, and the last good "
                 "rules of the `ingress`."),
         setting(

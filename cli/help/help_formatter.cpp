@@ -103,7 +103,7 @@ std::string fitted_example(std::string line) {
                               (end = line.rfind(" --", line_width_max - 2)) != std::string::npos &&
                               end > line.find_first_not_of(' ');) {
         text += line.substr(0, end) + " \\\n";
-        line.replace(0, end, "     ");
+        line.replace(0, end, "   ");
     }
     return text + line + "\n";
 }

@@ -385,6 +385,18 @@ private:
         }
     }
 
+    // A call has come in the router's first seconds, before a service that is up now.
+    static bool is_early_call(const RouterAnswers& router, const Json& refusal) {
+        constexpr std::uint64_t start_ms = 5'000;
+        const std::string code = text_at(refusal, "code");
+        return (code == "no-route" || code == "no-instance") &&
+               number_at(router.status, "uptimeMs") <= number_at(refusal, "lastMs") + start_ms &&
+               std::ranges::any_of(list_at(router.services, "services"), [&](const Json& row) {
+                   return text_at(row, "name") == text_at(refusal, "destination") &&
+                          text_at(row, "health") == "up" && flag_at(row, "reachable");
+               });
+    }
+
     void refusals(const RouterAnswers& router) {
         for (const Json& row : list_at(router.refusals, "refusals")) {
             if (number_at(row, "lastMs") > recent_ms || is_refusal_of_departure(row) ||
@@ -424,7 +436,8 @@ private:
             }
             // The caller of a streamed call may end before the handler's closing answer, and a
             // map cancels its spare calls or leaves them behind.
-            const bool is_harmless = cause == base::cause::caller_gone;
+            const bool is_harmless =
+                cause == base::cause::caller_gone || is_early_call(router, row);
             add((by_rule && !is_question) || code == "overloaded" ? Severity::error
                 : is_harmless || is_question                      ? Severity::note
                                                                   : Severity::warning,

@@ -52,6 +52,9 @@ class InAMesh(TestCase):
         self.assertEqual(done.returncode, 5)
         self.assertIn("`jetway policy gpu-server pool`", done.stderr)
 
+    def test_doctor_accepts_routers_that_share_a_host(self):
+        self.assertNotIn("metrics", run_jetway("doctor", socket=self.a.socket).stdout)
+
 
 if __name__ == "__main__":
     unittest.main()
