@@ -194,6 +194,7 @@ public:
     // True if the link to that machine has a connection on which no HELLO has come yet.
     // See MovedMachines.
     void set_seeds(std::vector<std::uint64_t> hashes) { peering_.set_seeds(std::move(hashes)); }
+    void set_has_own_seed(bool has_own_seed) { peering_.set_has_own_seed(has_own_seed); }
     bool has_moved(const std::string& machine) const { return peering_.has_moved(machine); }
     bool awaits_hello(std::string_view peer) const {
         const std::optional<std::size_t> link = link_to(peer);

@@ -82,7 +82,8 @@ def client_introduction(language: str, folder: str) -> Iterator[str]:
     yield f"# {language} API"
     yield (f"This page lists the library's public types and methods. The [{language} guide](../clients/{folder}/"
            "README.md) has examples, and\n[Errors](errors.md#errors-of-calls) explains the error codes. A service's "
-           "`weight`, `version` and `capabilities` are for\n[load balancing](services.md#policies-and-circuit-breakers), "
+           "`weight`, `version` and `capabilities` are for\n"
+           "[load balancing](services.md#policies-and-circuit-breakers), "
            "[traffic splitting](services.md#traffic-splitting) and [rules](services.md#rules).")
 
 

@@ -69,7 +69,8 @@ public:
         std::string shown = "\x1b[H";
         for (std::size_t at = 0; at < text.size() && rows > 1; --rows) {
             const std::size_t end = std::min(text.find('\n', at), text.size());
-            shown += text.substr(at, end - at) + "\x1b[K\n";
+            // Erasing behind a line as wide as the window would take its last letter.
+            shown += "\x1b[K" + text.substr(at, end - at) + "\n";
             at = end + 1;
         }
         print(shown + (rows > 1 ? "\x1b[K\n" : "") +

@@ -60,7 +60,7 @@ bool are_options_of(const CLI::App& subcommand, std::span<const std::string> wor
     for (const Command& command : all_commands(subcommand)) {
         for (const CLI::Option* option : command.options) {
             for (const std::string& name : names_of(*option)) {
-                has_value[name] = takes_value(*option);
+                has_value[name] = option->get_items_expected_min() > 0;
             }
         }
     }

@@ -13,6 +13,10 @@ namespace jetway::cli {
 std::unique_ptr<IssuerFolder> IssuerFolder::open(const std::string& file, int& exit_code) {
     const std::optional<config::Deployment> deployment = read_deployment(file, exit_code);
     if (!deployment) {
+        if (io::is_missing(file)) {
+            complain(
+                "run this command on the machine of `jetway init`, or name its file with --file");
+        }
         return nullptr;
     }
     const config::MachineConfig machine = with_appointment(own_machine_of(*deployment), file);

@@ -14,10 +14,11 @@ std::string misspelling_hint(const envelope::Json& services, std::string_view de
     const envelope::Address address = envelope::split_address(destination);
     std::set<std::string> names;
     std::set<std::string> machines;  // that have the service
-    std::set<std::string> all_machines;
     for (const envelope::Json& row : list_at(services, "services")) {
+        if (flag_at(row, "onlyPolicy")) {
+            continue;
+        }
         names.insert(text_at(row, "name"));
-        all_machines.insert(text_at(row, "machineId"));
         if (text_at(row, "name") == address.service) {
             machines.insert(text_at(row, "machineId"));
         }
@@ -27,10 +28,11 @@ std::string misspelling_hint(const envelope::Json& services, std::string_view de
         if ((meant = base::near_miss(address.service, {names.begin(), names.end()}))) {
             *meant += destination.substr(address.service.size());
         }
-    } else if (!address.everywhere() && !all_machines.contains(std::string(address.machine))) {
-        if ((meant = base::near_miss(address.machine, {machines.begin(), machines.end()}))) {
-            meant->insert(0, std::string(address.service) + "@");
-        }
+    } else if (const std::string machine(address.machine);
+               !machine.empty() && !address.everywhere() && !machines.contains(machine)) {
+        meant = std::string(address.service) + "@" +
+                base::near_miss(machine, {machines.begin(), machines.end()})
+                    .value_or(*machines.begin());
     }
     return meant ? "did you mean `" + *meant + "`?" : "";
 }

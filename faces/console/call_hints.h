@@ -9,7 +9,7 @@
 
 namespace jetway::console {
 
-// "did you mean `gpu-server@c`?", if the service or its machine is unknown and a similar one exists.
+// "did you mean `gpu-server@c`?", if a similar service exists, or the service is at another machine.
 std::string misspelling_hint(const envelope::Json& services, std::string_view destination);
 
 // For a timeout: names a better policy, if another instance may have been free.

@@ -391,10 +391,7 @@ private:
         const std::string code = text_at(refusal, "code");
         return (code == "no-route" || code == "no-instance") &&
                number_at(router.status, "uptimeMs") <= number_at(refusal, "lastMs") + start_ms &&
-               std::ranges::any_of(list_at(router.services, "services"), [&](const Json& row) {
-                   return text_at(row, "name") == text_at(refusal, "destination") &&
-                          text_at(row, "health") == "up" && flag_at(row, "reachable");
-               });
+               up_elsewhere(router, text_at(refusal, "destination"));
     }
 
     void refusals(const RouterAnswers& router) {

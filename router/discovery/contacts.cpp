@@ -158,6 +158,12 @@ bool Contacts::has_rendezvous(const MeshView& mesh) const {
            });
 }
 
+bool Contacts::has_seed(const MeshView& mesh) const {
+    return has_rendezvous(mesh) || std::ranges::any_of(contacts_, [](const Contact& one) {
+               return one.is_seed && one.seems_own;
+           });
+}
+
 // The time between two probes of a contact that the mesh doesn't reach.
 base::Duration Contacts::search_interval(const Contact& contact, const MeshView& mesh,
                                          base::Instant now) const {

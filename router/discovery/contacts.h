@@ -61,6 +61,8 @@ public:
     bool is_named(const std::string& address) const;
     // True if a missing machine can come back through a seed that the mesh reaches, or through etcd.
     bool has_rendezvous(const MeshView& mesh) const;
+    // The same, but also if this machine is a seed and has no neighbour.
+    bool has_seed(const MeshView& mesh) const;
 
 private:
     struct Seed {

@@ -82,6 +82,7 @@ public:
     // The seeds that the mesh reaches, and then the other machines that answer.
     const std::vector<KnownMachine>& anchors() const { return anchors_; }
     bool is_alone() const { return mesh_.neighbours.empty(); }
+    bool has_seed() const { return contacts_.has_seed(mesh_); }
 
 private:
     struct Machine {

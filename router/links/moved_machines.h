@@ -1,6 +1,7 @@
 // MovedMachines: notices that a former neighbour has gone to another mesh. Without a CA, a mesh has no
 // name, but a machine's seeds say where it belongs. It has moved if it has restarted with seeds of
-// which it had none before.
+// which it had none before. A router whose own seeds are gone takes nobody for moved, because their
+// replacement looks the same.
 #pragma once
 
 #include <algorithm>
@@ -30,6 +31,7 @@ public:
             known_[hello.machine_id] = {hello.incarnation, hello.seeds, ++count_};
         }
     }
+    void set_has_own_seed(bool has_own_seed) { has_own_seed_ = has_own_seed; }
     // Returns has_moved().
     bool judge(const envelope::Hello& hello) {
         const auto found = known_.find(hello.machine_id);
@@ -42,7 +44,7 @@ public:
     }
     bool has_moved(const std::string& machine) const {
         const auto found = known_.find(machine);
-        return found != known_.end() && found->second.has_moved;
+        return has_own_seed_ && found != known_.end() && found->second.has_moved;
     }
 
 private:
@@ -57,6 +59,7 @@ private:
 
     std::map<std::string, Known> known_;
     std::uint64_t count_ = 0;
+    bool has_own_seed_ = true;
 };
 
 }  // namespace jetway::router

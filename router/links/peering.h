@@ -186,6 +186,7 @@ public:
     }
     // For the HELLOs: see MovedMachines.
     void set_seeds(std::vector<std::uint64_t> hashes) { seeds_ = std::move(hashes); }
+    void set_has_own_seed(bool has_own_seed) { moved_.set_has_own_seed(has_own_seed); }
     bool has_moved(const std::string& machine) const { return moved_.has_moved(machine); }
     NeighbourTable& neighbours() { return neighbours_; }
     const NeighbourTable& neighbours() const { return neighbours_; }

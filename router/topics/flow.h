@@ -54,8 +54,8 @@ public:
     const std::shared_ptr<Store> store;
     std::uint64_t incarnation = 0;
     std::uint64_t predecessor = 0;  // the incarnation before it, if that has stopped gracefully
-    std::uint64_t horizon = 0;  // 0 until it has all current values
-    bool is_forbidden = false;  // by its source
+    std::uint64_t horizon = 0;      // 0 until it has all current values
+    bool is_forbidden = false;      // by its source
     std::list<Reader*> readers;
 };
 

@@ -54,7 +54,7 @@ struct Report {
         QueueCounts counts{};
         base::Duration oldest_wait{};
         base::Instant dropped_at = base::Instant::min();
-        std::size_t unacknowledged = 0;  // bytes in a feed
+        std::size_t unacknowledged = 0;            // bytes in a feed
         base::Instant unsent_since = base::never;  // of the oldest message that a feed's peer lacks
         std::string program{};                     // of a client, if it has named one
         std::int64_t pid = 0;                      // of a client, if it is known

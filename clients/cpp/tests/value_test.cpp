@@ -130,6 +130,9 @@ TEST_CASE("pairs in braces are a map, other braces mean what they did, and a val
     CHECK(text({{"a", std::string("\"")}, {"b", jetway::Value::Array{true, nullptr}}}) ==
           R"({"a": "\"", "b": [true, null]})");
     CHECK(text({{"c", jetway::Value(1)}}) == R"(["c", 1])");
+    char buffer[] = "x";
+    CHECK(text({{"c", buffer}}) == R"(["c", "x"])");
+    CHECK(text({{"c", nullptr}}).front() == '[');
     CHECK(text({5}) == "5");
     CHECK(text("plain") == "plain");
 }

@@ -68,7 +68,7 @@ export interface ClientSubscribeOptions extends SubscribeOptions {
 
 /** A subscription whose messages go to a callback. */
 export interface CallbackSubscription extends Disposable {
-  /** How many messages routers have dropped because this subscriber or its line was too slow. */
+  /** How many messages routers have dropped because this subscriber or its link was too slow. */
   readonly dropped: number;
   /** Ends the subscription. The callback gets no further message. */
   close(): void;

@@ -28,7 +28,7 @@ const dispose: typeof Symbol.dispose = Symbol.dispose ?? Symbol.for("Symbol.disp
 /** The messages that match a filter. Read them with `for await`. Leaving that loop closes the subscription. */
 // biome-ignore lint/suspicious/noExplicitAny: the default of the other calls, too
 export interface Subscription<T = any> extends AsyncIterableIterator<TopicMessage<T>>, Disposable {
-  /** How many messages routers have dropped because this subscriber or its line was too slow. */
+  /** How many messages routers have dropped because this subscriber or its link was too slow. */
   readonly dropped: number;
   /** The next message, or undefined after close(). After `timeout` ms it throws JetwayError `timeout`, and you can ask again. */
   get(options?: { timeout?: number }): Promise<TopicMessage<T> | undefined>;

@@ -203,7 +203,7 @@ class Engine:
         if core.session.is_ping_due:
             self.proceed()
         self._writes += 1
-        if self._writes % MOST_WRITES == 0:
+        if self._writes % MOST_WRITES == 0 or core.crowded:
             self._corked = True
             self.loop.call_soon(trace.within, None, self._uncork)
         return True

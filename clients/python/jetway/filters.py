@@ -16,7 +16,8 @@ def check_filter(filter: str) -> None:
     except JetwayError as error:
         if filter.partition("/")[0] not in ("*", "**", *FOREIGN_WILDCARDS):
             raise
-        raise not_run(JetwayError(error.code, f"{error.message}. The first part is a name and can't be a wildcard")) from None
+        message = f"{error.message}. The first part is a name and can't be a wildcard"
+        raise not_run(JetwayError(error.code, message)) from None
 
 
 def warning_of(filter: str) -> str | None:

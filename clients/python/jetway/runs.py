@@ -79,26 +79,28 @@ class Run:
 class SharedTask:
     """The task of several handlers, one after the other. Each of them runs in a copy of its context.
 
-    A handler can't tell: once it has waited, or has let anybody know of the task, no other one follows it.
+    A handler can't tell: once it has waited, has woken another task, or has let anybody know of this one, no other
+    handler follows it.
     """
 
     def __init__(self, task: asyncio.Task[Any]) -> None:
         self.until = time.monotonic() + RUN_TIME
         self._task: Any = task
+        self._ready = self._task.get_loop()._ready  # the callbacks of the loop's next turn
         self._count = 0  # of references to it
 
     @staticmethod
     def is_possible(loop: asyncio.AbstractEventLoop) -> bool:
-        return hasattr(sys, "getrefcount") and loop.get_task_factory() is None
+        return hasattr(sys, "getrefcount") and hasattr(loop, "_ready") and loop.get_task_factory() is None
 
     def is_known(self) -> bool:
-        """Whether anything has got hold of the task, cancelled it, or added a callback since the first call."""
+        """Whether anything waits for its turn, or has got hold of the task or changed it since the first call."""
         task = self._task
         count = _references_to(task) + _weak_references_to(task)
         if count == self._count:
-            return bool(task._must_cancel or task._callbacks)
+            return bool(self._ready or task._must_cancel or task._callbacks)
         self._count = self._count or count
-        return count != self._count
+        return count != self._count or bool(self._ready)
 
 
 async def _awaiting(work: Awaitable[Any]) -> Any:

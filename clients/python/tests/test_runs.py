@@ -64,6 +64,19 @@ class Backlog(test_clients.TestCase):
         self.assertEqual(finished, list(range(COUNT)))
 
     @on_a_loop
+    async def test_a_task_that_a_handler_wakes_runs_before_the_next_handler(self):
+        queue, seen = asyncio.Queue(2), []
+
+        async def handler(number):
+            queue.put_nowait(number)
+
+        async def consume():
+            while len(seen) < COUNT:
+                seen.append(await queue.get())
+        await asyncio.gather(consume(), self.work_off(handler))
+        self.assertEqual(seen, list(range(COUNT)))
+
+    @on_a_loop
     async def test_an_exception_fails_only_its_own_message(self):
         seen = []
 

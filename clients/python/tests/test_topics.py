@@ -165,7 +165,8 @@ class RealRouter(test_clients.TestCase):
 
 class Subscribers(test_clients.TestCase):
     def forbid_topics(self):
-        self.world.write("deployment.yml", "machines: {alpha: {terminals: [{name: apps, type: local, allow: {send: [echo, router]}}]}}\n")
+        self.world.write("deployment.yml",
+                         "machines: {alpha: {terminals: [{name: apps, type: local, allow: {send: [echo, router]}}]}}\n")
         self.restart()
 
     def test_a_subscriber_waits_for_its_router_on_request(self):

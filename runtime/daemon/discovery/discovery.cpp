@@ -18,6 +18,9 @@ constexpr base::Duration first_link_time = std::chrono::seconds(2);
 
 std::vector<std::uint64_t> seed_hashes(const config::MachineConfig& machine) {
     std::vector<std::uint64_t> hashes;
+    if (machine.security.complete()) {
+        return hashes;  // its CA keeps meshes apart
+    }
     for (const config::Address& seed : machine.seeds) {
         if (!seed.is_encrypted()) {
             hashes.push_back(envelope::first_of_sha256(base::as_bytes(seed.text())));
@@ -164,6 +167,7 @@ void Discovery::on_time() {
     }
     const discovery::Membership::Effects effects =
         membership_.update(carriers_.router(), now, handshaking());
+    carriers_.router().set_has_own_seed(membership_.has_seed());
     for (const std::string& seed : effects.lookups) {
         look_up(seed);
     }

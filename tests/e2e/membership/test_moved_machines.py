@@ -13,7 +13,7 @@ class Moves(TestCase):
 
     def setUp(self):
         super().setUp()
-        self.addresses = {name: f"{host}:{port}" for name, (host, (port,)) in zip(NAMES, free_addresses(4), strict=True)}
+        self.addresses = dict(zip(NAMES, (f"{host}:{port}" for host, (port,) in free_addresses(4)), strict=True))
         self.routers = {}
         for name in "stage-hub", "stage-a", "box":
             self.start(name, "stage-hub")
@@ -34,13 +34,21 @@ class Moves(TestCase):
         return {row["machineId"] for row in self.routers[name].ask("graph")["machines"] if row["reachable"]}
 
     def test_former_neighbours_refuse_a_machine_with_other_seeds(self):
-        until(lambda: "addresses" in (self.world.folder / "box-state/box.members.json").read_text(), 20, "stored addresses")
+        members = self.world.folder / "box-state/box.members.json"
+        until(lambda: "addresses" in members.read_text(), 20, "stored addresses")
         self.routers["box"].kill()
         self.start("box", "prod-hub")
         until(lambda: any("belongs to another mesh" in self.routers[name].text() for name in ("stage-hub", "stage-a")),
               20, "a refusal")
         until(lambda: self.reached("prod-hub") == {"prod-hub", "box"}, 20, "a mesh of two")
         self.assertEqual(self.neighbours("box"), ["prod-hub"])
+
+    def test_the_replacement_of_a_lost_seed_is_no_move(self):
+        self.routers["stage-hub"].end()
+        until(lambda: self.reached("stage-a") == {"stage-a", "box"}, 30, "a mesh without its seed")
+        self.routers["box"].end()
+        self.start("box", "box")
+        until(lambda: self.neighbours("box") == ["stage-a"], 30, "the link")
 
     def test_another_seed_of_the_same_mesh_is_no_move(self):
         self.routers["box"].kill()

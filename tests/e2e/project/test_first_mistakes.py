@@ -37,7 +37,8 @@ class InAMesh(TestCase):
         socket = str(self.b.socket)
         self.assertRegex(run_jetway("--socket", socket, "status").stdout, r"machine +b\n")
         self.assertEqual(run_jetway(f"--socket={socket}", "--header", "k=v", "request", "echo", "x").stdout, "x\n")
-        self.assertIn("gpu-server", run_jetway("--socket", socket, "9p", "ls", "/svc").stdout)
+        self.assertIn('"machineId":"b"', run_jetway("--json", "--socket", socket, "status").stdout)
+        self.assertIn("gpu-server", run_jetway("--timeout", "9s", "9p", "ls", "/svc", socket=socket).stdout)
 
     def test_a_misspelt_service_gets_a_suggestion(self):
         for words in ("request gpu-sever x", "send gpu-sever x", "request --stream gpu-sever x", "explain gpu-sever"):

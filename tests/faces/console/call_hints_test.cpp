@@ -19,10 +19,11 @@ TEST_SUITE("console.call_hints") {
         CHECK(misspelling_hint(services(), "gpu-sever") == "did you mean `gpu-server`?");
         CHECK(misspelling_hint(services(), "gpu-sever@**") == "did you mean `gpu-server@**`?");
         CHECK(misspelling_hint(services(), "store@gpu3") == "did you mean `store@gpu-3`?");
+        CHECK(misspelling_hint(services(), "store@hub") == "did you mean `store@gpu-1`?");
     }
 
     TEST_CASE("a right name, and one that is like no other, get no suggestion") {
-        for (const char* destination : {"store", "store@*", "store@gpu-2", "archive", ""}) {
+        for (const char* destination : {"store", "store@*", "store@gpu-3", "archive", ""}) {
             CAPTURE(destination);
             CHECK(misspelling_hint(services(), destination).empty());
         }

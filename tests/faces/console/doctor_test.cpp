@@ -222,6 +222,20 @@ TEST_SUITE("console.doctor") {
         CHECK(says(only({a}), "service web is slow"));
     }
 
+    TEST_CASE("a call that came in the router's first seconds, before its service, is a note") {
+        RouterAnswers a = chart("a");
+        a.refusals = {
+            {"refusals", {{{"code", "no-route"}, {"destination", "web"}, {"lastMs", 3'000U}}}}};
+        a.status["uptimeMs"] = 4'000U;
+        CHECK(only({a}).severity == Severity::warning);
+        a.services = {
+            {"services",
+             {{{"name", "web"}, {"machineId", "b"}, {"health", "up"}, {"reachable", true}}}}};
+        CHECK(only({a}).severity == Severity::note);
+        a.status["uptimeMs"] = 60'000U;
+        CHECK(only({a}).severity == Severity::warning);
+    }
+
     TEST_CASE("old refusals are ignored, and a rule is worse than a missing route") {
         RouterAnswers a = chart("a");
         const auto refused = [](const std::string& code, std::uint64_t last) {

@@ -275,7 +275,10 @@ struct Field {
         : key(name),
           value(given),
           is_literal(std::is_arithmetic_v<Given> ||
-                     std::is_convertible_v<const Given&, const char*>) {}
+                     (std::is_convertible_v<const Given&, const char*> &&
+                      !std::is_null_pointer_v<Given>)) {}
+    template <std::size_t Size>
+    Field(const char* name, char (&buffer)[Size]) : key(name), value(buffer), is_literal(false) {}
 
     const char* key;
     Value value;
