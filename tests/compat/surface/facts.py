@@ -50,6 +50,8 @@ def is_kept(name, before, now):
     """Whether everything that worked with the value `before` works with the value `now`."""
     if before in (now, NULL) or now == UNKNOWN:
         return True
+    if re.sub(r"^detail::\w+::", "detail::", before) == now:  # a private constant has moved out of its class
+        return True
     if name.endswith("requires"):
         return set(now.split()) <= set(before.split())
     if name.endswith(" begins"):
