@@ -25,7 +25,8 @@ std::string misspelling_hint(const envelope::Json& services, std::string_view de
     }
     std::optional<std::string> meant;
     if (machines.empty()) {
-        if ((meant = base::near_miss(address.service, {names.begin(), names.end()}))) {
+        meant = base::near_miss(address.service, {names.begin(), names.end()});
+        if (meant) {
             *meant += destination.substr(address.service.size());
         }
     } else if (const std::string machine(address.machine);

@@ -61,8 +61,9 @@ public:
 
     // When the oldest message came that the peer doesn't have yet.
     base::Instant unsent_since() const {
+        const auto* next = queue.front();
         return std::min(unconfirmed_.empty() ? base::never : unconfirmed_.front().since,
-                        queue.front() == nullptr ? base::never : queue.front()->since);
+                        next == nullptr ? base::never : next->since);
     }
 
     FeedStream stream;

@@ -2,6 +2,8 @@
 
 #include <doctest/doctest.h>
 
+#include <algorithm>
+
 #include "base/random.h"
 #include "envelope/packer.h"
 #include "tests/envelope/catalogs.h"

@@ -95,7 +95,7 @@ JETWAY_INLINE Client::Client(std::string router, Options options)
 JETWAY_INLINE Client::~Client() {
     if (engine_ &&
         engine_->is_foreign()) {  // its thread and its connection belong to the parent process
-        static_cast<void>(new std::shared_ptr<detail::Engine>(std::move(engine_)));
+        static_cast<void>(new (std::nothrow) std::shared_ptr<detail::Engine>(std::move(engine_)));
     } else if (engine_) {
         close();
     }
@@ -142,6 +142,7 @@ JETWAY_INLINE std::vector<Envelope> Client::request_all(const std::string& desti
         throw JetwayError(*outcome.error);
     }
     std::vector<Envelope> answers;
+    answers.reserve(outcome.answers.size());
     for (const detail::Incoming& answer : outcome.answers) {
         answers.push_back(detail::open_answer(answer));
     }
