@@ -19,6 +19,7 @@ Catalog catalog_of(CatalogEntries services, std::uint64_t revision = 1) {
 
 CatalogEntries numbered(std::uint64_t count) {
     std::vector<CatalogService> all;
+    all.reserve(count);
     for (std::uint64_t i = 0; i < count; ++i) {
         all.push_back(entry_named("s" + std::to_string(10'000 + i), i));
     }
