@@ -386,12 +386,14 @@ private:
     }
 
     // A call has come in the router's first seconds, before a service that is up now.
-    static bool is_early_call(const RouterAnswers& router, const Json& refusal) {
+    bool is_early_call(const RouterAnswers& router, const Json& refusal) const {
         constexpr std::uint64_t start_ms = 5'000;
         const std::string code = text_at(refusal, "code");
         return (code == "no-route" || code == "no-instance") &&
                number_at(router.status, "uptimeMs") <= number_at(refusal, "lastMs") + start_ms &&
-               up_elsewhere(router, text_at(refusal, "destination"));
+               std::ranges::any_of(routers_, [&](const RouterAnswers& one) {
+                   return one.versions_up.contains(text_at(refusal, "destination"));
+               });
     }
 
     void refusals(const RouterAnswers& router) {

@@ -80,7 +80,9 @@ std::string FlowLoad::why_relayed(bool with_punches) const {
         }
         const router::DirectPaths::Path path =
             stage_.world.host(flow.from).router->direct_paths().path_to(stage_.name(flow.to));
-        if (path.state != "direct" && path.state != "neighbour") {
+        // A link that has flapped is avoided for longer than a run lasts, and so is its path.
+        const bool is_avoided = path.why.find(" flaps, ") != std::string::npos;
+        if (path.state != "direct" && path.state != "neighbour" && !is_avoided) {
             return stage_.name(flow.from) + " has no direct link to " + stage_.name(flow.to) +
                    ": " + std::string(path.state) + ", " + path.why;
         }

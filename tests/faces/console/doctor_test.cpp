@@ -228,9 +228,7 @@ TEST_SUITE("console.doctor") {
             {"refusals", {{{"code", "no-route"}, {"destination", "web"}, {"lastMs", 3'000U}}}}};
         a.status["uptimeMs"] = 4'000U;
         CHECK(only({a}).severity == Severity::warning);
-        a.services = {
-            {"services",
-             {{{"name", "web"}, {"machineId", "b"}, {"health", "up"}, {"reachable", true}}}}};
+        a.versions_up["web"].insert("");
         CHECK(only({a}).severity == Severity::note);
         a.status["uptimeMs"] = 60'000U;
         CHECK(only({a}).severity == Severity::warning);
