@@ -112,7 +112,7 @@ bool Gossip::may_defer(const Link& link, const Record& record, const Exchange& e
            !neighbour->second.catalog->filters;
 }
 
-// Nothing if the neighbour needs the whole catalog. Without patches, the catalog is only named.
+// Returns nothing if the neighbour needs the whole catalog, and an empty list if its id is enough.
 std::optional<Patches> Gossip::patches_for(const Link& link, const Record& record,
                                            const Exchange& exchange) const {
     const Machine& machine = record.second;

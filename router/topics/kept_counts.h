@@ -1,4 +1,4 @@
-// What the topics of a router that stops gracefully leave for the next one.
+// A router that stops gracefully hands this state of its topics to the next one.
 #pragma once
 
 #include <array>

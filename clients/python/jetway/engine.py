@@ -483,7 +483,7 @@ class Engine:
         if self._runs:
             self.take_back()
         core, now = self.core, time.monotonic()
-        goes_on = shared is not None and now < shared.until and not shared.is_known() and not self.is_inherited
+        goes_on = shared is not None and now < shared.until and not shared.must_end() and not self.is_inherited
         task = self._tasks.pop(job)
         self._job_channels.pop(task, None)
         core.finish(job, now, result, problem)

@@ -54,8 +54,8 @@ class Run:
     async def on_loop(self, envelope: Any, task: SharedTask) -> Any:
         """The same for an `async def`. A handler that waits for something is the last one."""
         function, followers, clock = self.job.service.handler.function, self._followers, time.monotonic
-        copy_context, is_known, generation = contextvars.copy_context, task.is_known, forks.generation()
-        is_known()
+        copy_context, must_end, generation = contextvars.copy_context, task.must_end, forks.generation()
+        must_end()
         with forks.ChildExits():
             while True:
                 context, work = copy_context(), function(envelope)
@@ -70,7 +70,7 @@ class Run:
                     return await _resume(context, work, awaited)
                 if result is not None and isinstance(result, GENERATORS):
                     return result
-                if (clock() >= task.until or is_known() or forks.generation() != generation or
+                if (clock() >= task.until or must_end() or forks.generation() != generation or
                         (job := next(followers, None)) is None):
                     return result
                 envelope = job.envelope
@@ -93,7 +93,7 @@ class SharedTask:
     def is_possible(loop: asyncio.AbstractEventLoop) -> bool:
         return hasattr(sys, "getrefcount") and hasattr(loop, "_ready") and loop.get_task_factory() is None
 
-    def is_known(self) -> bool:
+    def must_end(self) -> bool:
         """Whether anything waits for its turn, or has got hold of the task or changed it since the first call."""
         task = self._task
         count = _references_to(task) + _weak_references_to(task)

@@ -65,7 +65,7 @@ class FirstExamples(TestCase):
         for _, command, shown in examples:
             self.check_step(command, shown)
             if command.endswith("adder.py &"):
-                self.paste("until jetway explain adder; do sleep 0.1; done")
+                until(lambda: self.paste("jetway explain adder") == 0, 20, "the service")
             if "jetway check" not in command:  # gossip is faster than a reader
                 await_settled(routers, fully_linked="jetway run" in command or "jetway up" in command)
         self.assertEqual(self.paste(stop), 0)
