@@ -69,6 +69,7 @@ SANITIZED_PARSERS = [configuration("asan"), in_background(targets("asan", "tests
 SANITIZED = [configuration("asan"), in_background(targets("asan", "program and tests", "all"))]
 MUTATIONS = [configuration("release"), in_background(targets("release", "mutations", "mutations"))]
 COSTS = [*program(), in_background(targets("release", "load generator", "jetway-compare-load", "jetway-library-load"))]
+CLUSTER = [*program(), in_background(targets("release", "numbered service", "jetway-numbered"))]
 BENCHMARKS = [*program(), in_background(targets("release", "benchmarks", "tests/bench/all"))]
 STATIC = [*program(), in_background(targets("release", "static file", "jetway_static"))]
 STATIC_ARM64 = build("static file for arm64", "scripts/build-arm64", "jetway_static")

@@ -281,7 +281,7 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
         "released-tests": Part(released_tests, [*builds.drivers("release"), builds.TESTS_OF_LAST_RELEASE], Tier.ALL,
                                mostly_waits=True),
         "qemu": Part(qemu, optimized, Tier.ALL),
-        "cluster": Part(one(python_job("tests/cluster")), optimized, Tier.ALL),  # the files share a Docker engine
+        "cluster": Part(one(python_job("tests/cluster")), builds.CLUSTER, Tier.ALL),  # the files share a Docker engine
         "kubernetes": Part(one(python_job("tests/kubernetes")), builds.STATIC, Tier.ALL),
         "model-servers": Part(one(python_job("tests/model_servers")), optimized, Tier.ALL, setup="--test"),
         "packages": Part(one(python_job("tests/packages")), [*builds.STATIC, last, *older[:4]], Tier.ALL),
