@@ -19,6 +19,7 @@ NAMES = [*(f"restart:{name}" for name in RESTARTING), "apply", "join-and-revoke"
          "check-broken-worker", "lose-issuer"]
 PROMOTION = "promote-standby"
 UPGRADES = [f"upgrade:{name}" for name in MEMBERS]
+NEW_LIBRARY = "upgrade-programs"
 
 
 class Operations:
@@ -96,6 +97,9 @@ class Operations:
         after = self._mesh.ask(name, "status")["version"]
         assert self._mesh.systems[name].succeeds(f"ls /root/jetway_{after}_*"), f"the router still has version {after}"
         return f"from {before} to {after}"
+
+    def upgrade_programs(self) -> None:
+        self._mesh.upgrade_programs()
 
     def start_farm(self) -> None:
         self._mesh.start_farm()

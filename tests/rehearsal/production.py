@@ -17,7 +17,7 @@ RELEASE = "9d716e69"
 PROGRAMS = {f"/root/{path}": pathlib.Path(__file__).with_name(path.rpartition("/")[2]).read_text()
             for path in ("programs.py", *(f"tests/rehearsal/{name}.py" for name in ("journal", "maps", "models")))}
 FARM_LOADS = ["farm", "maps", "completions", "stages", "publisher"]
-NEED_UPGRADE = [*FARM_LOADS, "viewer"]
+WAIT_FOR_FARM = [*FARM_LOADS, "viewer"]
 PACKAGES = {**dict.fromkeys(SERVERS, ["postgresql"]),
             **dict.fromkeys(CALLERS, ["python3-psycopg2", "haproxy", "systemd-resolved"])}
 ROLES = {**dict.fromkeys(SERVERS, ["worker", "web"]), **dict.fromkeys(CALLERS, ["listener", "viewer"])}
@@ -125,8 +125,19 @@ class Production:
             self.control("start", name, *roles)
         self.await_whole()
 
+    def upgrade_programs(self) -> None:
+        """Lets the programs that have outlasted the upgrade use the new library. The loads must be stopped, because a
+        listener has no substitute. The workers have restarted with their routers."""
+        for name in self.members:
+            library = self.systems[name].shell("cd /root; python3 -c 'import jetway; print(jetway.__version__)'")
+            assert library == self.ask(name, "status")["version"], f"{name} has the library {library}"
+        for name in CALLERS:
+            self.control("restart", name, "listener")
+        self.await_whole()
+        self.control_loads("start")
+
     def start_farm(self) -> None:
-        """A standby, confined members and topics need upgraded routers. Only later tokens name the standby."""
+        """The standby comes first, because only later tokens name it."""
         self.has_farm = True
         self.apply()
         self.systems["second"].shell("jetway standby --accept")
@@ -193,7 +204,7 @@ class Production:
         self.issuer.shell("jetway apply /root/mesh.yml --yes")
 
     def control(self, verb, name, *roles):
-        units = [f"role@{role}" for role in roles if self.has_farm or role not in NEED_UPGRADE]
+        units = [f"role@{role}" for role in roles if self.has_farm or role not in WAIT_FOR_FARM]
         self.systems[name].run("systemctl", verb, *units)
 
     def control_loads(self, verb):

@@ -26,6 +26,8 @@ from tests.rehearsal.journal import MACHINE, expect, note
 SINK = "sink@shop" if MACHINE == "app" else "sink@app"
 TIMEOUT = 40
 FARM_TIMEOUT = 280  # outlasts several faults in a row
+FLUSH_TIMEOUT = 120
+NAMES_FAILED_MESSAGES = hasattr(JetwayError, "envelopes")  # the library of 0.5.0 doesn't
 PART = bytes(range(256)) * 256
 BURST, BURST_PAUSE, STAGE_SECONDS = 50, 15, 0.1  # of slow hairpins
 
@@ -43,13 +45,25 @@ def code_of(error: Exception) -> str:
     return next((code for code, pattern in patterns.items() if re.search(pattern, str(error))), "other")
 
 
+def fields_of(error: Exception) -> dict[str, object]:
+    return {"code": code_of(error), "error": f"{type(error).__name__}: {error}".strip(),
+            "may_have_run": not isinstance(error, JetwayError) or error.may_have_run}
+
+
+def note_report(error: JetwayError) -> None:
+    """A hairpin has its name as its id, and a message as its data."""
+    calls = [envelope.id or envelope.data for envelope in error.envelopes] if NAMES_FAILED_MESSAGES else []
+    for call in calls or [None]:
+        note("report", call or "", **fields_of(error))
+
+
 @contextlib.contextmanager
 def noting_end(call: str) -> Iterator[None]:
     try:
         yield
         note("end", call)
     except Exception as error:  # noqa: BLE001
-        note("end", call, code=code_of(error), error=f"{type(error).__name__}: {error}".strip())
+        note("end", call, **fields_of(error))
 
 
 def worker():
@@ -86,7 +100,7 @@ def worker():
 def trainer() -> None:
     def train(envelope):
         call, seconds = envelope.data
-        note_run(envelope, call, seconds=seconds)
+        note_run(envelope, call)
         if call == "doomed" and envelope.attempt == 1:  # it lasts until this worker is killed
             with open("/run/doomed", "w") as file:
                 file.write(os.environ["UNIT"])
@@ -131,7 +145,7 @@ class Caller:
         self.ended, self._staged = threading.Event(), itertools.count(1)
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, lambda *_: self.ended.set())
-        self.client = Client(timeout=TIMEOUT, on_error=lambda error: note("refusal", "", error=str(error)))
+        self.client = Client(timeout=TIMEOUT, on_error=note_report)
 
     def keep_calling(self, **pauses):
         """Makes calls of each kind, with about that pause in seconds between them, until SIGTERM.
@@ -152,6 +166,14 @@ class Caller:
         for thread in threads:
             thread.join()
 
+    def keep_sending(self, **pauses: float) -> None:
+        """The same for messages and hairpins. The program then lives on until it has been told of each one."""
+        self.keep_calling(**pauses)
+        if NAMES_FAILED_MESSAGES:
+            with contextlib.suppress(JetwayError):  # on_error has noted it, or the ledger misses the message
+                self.client.flush(FLUSH_TIMEOUT, handled=True)
+            self.client.close()
+
     def request(self, call):
         expect(self.client.request("open", call).data, 2 * call)
 
@@ -171,12 +193,15 @@ class Caller:
         job = [call, self.draw.uniform(0, length * self.seconds_max)]
         expect(self.client.request("render", job, timeout=TIMEOUT + 3 * self.seconds_max).data, call)
 
+    def message(self, call: str) -> None:
+        self.client.send("open", call)
+
     def hairpin(self, call):
-        self.client.send("open", call, reply_to=SINK)
+        self.client.send("open", call, reply_to=SINK, id=call)
 
     def staged(self, call: str) -> None:
         """These hairpins come in bursts, so they wait in the backlog of a slow stage."""
-        self.client.send("stage", [call, PART[:20_000]], reply_to=SINK)
+        self.client.send("stage", [call, PART[:20_000]], reply_to=SINK, id=call)
         if next(self._staged) % BURST == 0:
             self.ended.wait(BURST_PAUSE)
 
@@ -240,7 +265,7 @@ def listener():
     def sink(envelope):
         if envelope.error and envelope.in_reply_to:
             note("arrival", envelope.in_reply_to, machine=MACHINE, duplicate=bool(envelope.duplicate),
-                 code=envelope.error.code, error=str(envelope.error))
+                 **fields_of(envelope.error))
         elif envelope.error:
             note("refusal", "", error=str(envelope.error))
         else:
@@ -289,12 +314,12 @@ ROLES = {
     "doomed": doomed,
     "web": web_servers,
     "listener": listener,
-    "messages": lambda: Caller().keep_calling(request=0.2, protected=0.2, hairpin=0.5, event=0.5, job=1, job_=1,
-                                              short_job=1),
+    "messages": lambda: Caller().keep_sending(request=0.2, protected=0.2, message=0.2, hairpin=0.5, event=0.5, job=1,
+                                              job_=1, short_job=1),
     "connections": lambda: Caller().keep_calling(stream=1, http=0.3, sql=1, short_stream=1, short_sql=1),
-    "farm": lambda: Caller().keep_calling(training=1, batch=2),
+    "farm": lambda: Caller().keep_sending(training=1, batch=2),
     "maps": mapper,
-    "stages": lambda: Caller().keep_calling(staged=0.005),
+    "stages": lambda: Caller().keep_sending(staged=0.005),
     "publisher": publisher,
     "viewer": viewer,
     "completions": lambda: Caller().keep_calling(completion=1, completion_=1, completion__=4, completion___=8),

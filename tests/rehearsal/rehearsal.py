@@ -1,12 +1,13 @@
 """Rehearses production: an installed mesh carries every kind of call, while it is maintained and while parts fail.
 
-It begins with the last release, upgrades each machine, and ends with the issuer's loss for good. It fails if a call
-fails that CONTRIBUTING.md doesn't predict, if a call is unaccounted for, or if a router crashes or its needs keep
-growing.
+It begins with the last release, upgrades each machine and program, and ends with the issuer's loss for good. It fails
+if a call fails that CONTRIBUTING.md doesn't predict, if a call is unaccounted for, if a message vanishes while its
+sender lives, or if a router crashes or its needs keep growing.
 """
 
 import argparse
 import contextlib
+import math
 import pathlib
 import random
 import signal
@@ -20,7 +21,7 @@ from tests.fixtures.systems.system import ROOT, jetway_packages, until
 from tests.rehearsal.growth import Growth
 from tests.rehearsal.layout import MEMBERS
 from tests.rehearsal.ledger import Call, Ledger
-from tests.rehearsal.operations import NAMES, PROMOTION, UPGRADES, Operations
+from tests.rehearsal.operations import NAMES, NEW_LIBRARY, PROMOTION, UPGRADES, Operations
 from tests.rehearsal.production import Production
 
 TROUBLES_SHOWN_MAX = 40
@@ -65,6 +66,7 @@ def schedule(draw: random.Random, only: list[str], end: float) -> Iterator[str]:
         return [name for name in only if name not in ONCE] if only else draw.sample(NAMES, len(NAMES))
     if not only or "upgrade" in only:
         yield from draw.sample(UPGRADES, len(UPGRADES))
+        yield NEW_LIBRARY
     yield "start-farm"
     yield from one_round()
     while time.monotonic() < end and (names := one_round()):
@@ -78,11 +80,12 @@ def rehearse(stack, seconds, seed, only=(), outage_seconds_max=None, packages=No
     outage_seconds_max = outage_seconds_max or min(60, max(8, seconds / 30))
     # A router renews after a third of the lifetime, so the rest outlasts every outage of both public machines.
     lifetime = round(4 * outage_seconds_max + 60)
+    starts_old = not only or "upgrade" in only
     mesh = Production(stack, seed, job_seconds_max=outage_seconds_max / 2, lifetime=lifetime,
-                      packages=packages or jetway_packages(), starts_old=not only or "upgrade" in only)
+                      packages=packages or jetway_packages(), starts_old=starts_old)
     draw, growth, troubles = random.Random(seed), Growth(mesh, MEMBERS), []
     operations = Operations(mesh, draw, outage_seconds_max)
-    ledger = Ledger(operations.faults)
+    ledger = Ledger(operations.faults, upgraded_at=math.inf if starts_old else 0)
     operations.crashed_routers()
     mesh.control_loads("start")
     report = Report()
@@ -91,6 +94,11 @@ def rehearse(stack, seconds, seed, only=(), outage_seconds_max=None, packages=No
     def is_settled():
         ledger.add(mesh.new_journal_lines())
         return not any(call.may_still_succeed(time.monotonic()) for call, _ in ledger.troubles())
+
+    def stop_loads() -> None:
+        mesh.control_loads("stop")
+        with contextlib.suppress(AssertionError):  # the ledger names the calls
+            until(is_settled, 60, "the last answers", every=0.5)
     rounds = 0.0
     try:
         for name in schedule(draw, only, report.began + seconds):
@@ -98,6 +106,9 @@ def rehearse(stack, seconds, seed, only=(), outage_seconds_max=None, packages=No
             if name == PROMOTION:
                 growth.finish()
                 growth.resume()
+            elif name == NEW_LIBRARY:
+                stop_loads()
+                ledger.upgraded_at = time.monotonic()
             details = operations.run(name)
             report.say(f"{name} {details or ''}".strip() + f"; whole after {time.monotonic() - began:.1f} s", began)
             time.sleep(draw.uniform(0, max(2, seconds / 300)))  # undisturbed load
@@ -113,9 +124,7 @@ def rehearse(stack, seconds, seed, only=(), outage_seconds_max=None, packages=No
     except (AssertionError, RuntimeError, subprocess.SubprocessError) as error:
         troubles.append(f"{report.operations[-1][1]}: {error}")
         report.show(troubles)
-    mesh.control_loads("stop")
-    with contextlib.suppress(AssertionError):  # the ledger names the calls
-        until(is_settled, 60, "the last answers", every=0.5)
+    stop_loads()
     minutes = watched_minutes = (time.monotonic() - report.began) / 60
     if "hub" in mesh.members:
         growth.finish()
@@ -123,10 +132,12 @@ def rehearse(stack, seconds, seed, only=(), outage_seconds_max=None, packages=No
         watched_minutes = (report.operations[-1][0] - report.began) / 60
     print(f"\n{len(report.operations) - 1} operations in {minutes:.1f} minutes, with certificates of {lifetime} s")
     print_table(ledger.table())
+    print_table(ledger.fate_table())
     print("", *(figure for figure, _ in ledger.farm_figures()), sep="\n")
     print_table(growth.table(watched_minutes))
     troubles += [*report.describe([*ledger.troubles(), *ledger.lost_commits(mesh.stored_rows())]),
                  *(f"no call of the kind {kind} has succeeded" for kind in ledger.kinds_without_success()),
+                 *(f"no call of the kind {kind} was sent after the upgrade" for kind in ledger.kinds_not_sent()),
                  *(f"no call of the kind {kind} has succeeded without the hub"
                    for times in operations.times_without_hub for kind in ledger.kinds_without_success(*times)),
                  *(figure for figure, is_right in ledger.farm_figures() if not is_right),
@@ -136,6 +147,7 @@ def rehearse(stack, seconds, seed, only=(), outage_seconds_max=None, packages=No
         (folder := ROOT / f"build/test-logs/rehearsal-{seed}").mkdir(parents=True, exist_ok=True)
         mesh.keep_logs(folder)
         (folder / "troubles").write_text("\n".join(troubles))
+        (folder / "messages").write_text("\n".join(ledger.fate_lines()))
         (folder / "faults").write_text("\n".join(map(repr, operations.faults)))
         print(f"\nThe logs are in {folder}")
     return troubles
