@@ -21,7 +21,7 @@ target_include_directories(jetway-client INTERFACE
 
 add_library(jetway-compiled STATIC jetway.cpp)
 add_library(jetway::compiled ALIAS jetway-compiled)
-set_target_properties(jetway-compiled PROPERTIES OUTPUT_NAME jetway POSITION_INDEPENDENT_CODE ON)
+set_target_properties(jetway-compiled PROPERTIES OUTPUT_NAME jetway POSITION_INDEPENDENT_CODE ON UNITY_BUILD OFF)
 target_compile_definitions(jetway-compiled PUBLIC JETWAY_COMPILED_LIB)
 target_link_libraries(jetway-compiled PUBLIC jetway-client)
 if(NOT is_alone)
