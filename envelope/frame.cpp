@@ -9,7 +9,7 @@ namespace jetway::envelope {
 
 namespace {
 constexpr std::size_t kept_capacity = std::size_t{64} << 10U;  // larger buffers are freed at once
-constexpr std::size_t growth_factor = 8;
+constexpr std::size_t trust_factor = 64;
 }
 
 void append_header(base::Bytes& to, const Header& header, std::size_t body_size) {
@@ -28,7 +28,7 @@ void append_frame(base::Bytes& to, const Header& header, base::ByteView body) {
 }
 
 std::size_t FrameReader::missing() {
-    const base::Bytes& held = *pending_;
+    const base::ByteView held = pending();
     if (held.size() < 4) {
         return 4 - held.size();
     }
@@ -43,28 +43,36 @@ std::size_t FrameReader::complete(base::ByteView bytes) {
         if (step == 0) {
             break;
         }
-        // Growing in few steps saves copies. A header alone still can't claim much memory.
-        if (const std::size_t size = pending_->size() + step; size > pending_->capacity()) {
-            pending_->reserve(std::min(growth_factor * size, pending_->size() + missing()));
-        }
+        grow_for(held() + step, held() + missing());
         base::append(*pending_, bytes.subspan(moved, step));
         moved += step;
     }
     return moved;
 }
 
-void FrameReader::keep(base::ByteView bytes) {
+void FrameReader::keep(base::ByteView bytes, std::size_t size) {
     if (!pending_) {
         pending_ = std::make_shared<base::Bytes>();
     }
+    grow_for(bytes.size(), size);
+    pending_->resize(headroom);
     base::append(*pending_, bytes);
+}
+
+// A frame gets its whole buffer early, so that little is copied twice. A header alone still can't
+// claim much memory.
+void FrameReader::grow_for(std::size_t held, std::size_t size) {
+    if (headroom + held > pending_->capacity()) {
+        pending_->reserve(headroom +
+                          (size <= trust_factor * held ? std::max(size, held) : 2 * held));
+    }
 }
 
 void FrameReader::release() {
     if (pending_.use_count() > 1 || pending_->capacity() > kept_capacity) {
         pending_.reset();  // a receiver keeps the frame, or the buffer is too large
     } else {
-        pending_->clear();
+        pending_->resize(headroom);
     }
 }
 

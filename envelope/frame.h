@@ -79,6 +79,8 @@ struct Frame {
     // Owns the bytes. To keep the bytes, a receiver keeps a copy of the shared_ptr. If there is no
     // owner, the receiver must copy the bytes.
     const std::shared_ptr<base::Bytes>* owner = nullptr;
+    // The owner has only this frame, which ends it, and some free bytes before the frame.
+    bool has_headroom = false;
 };
 
 // The header of a frame without its length.
@@ -124,13 +126,13 @@ public:
     FrameFault feed(base::ByteView bytes, const std::shared_ptr<base::Bytes>* owner,
                     OnFrame&& on_frame) {
         while (!bytes.empty() && fault_ == FrameFault::none) {
-            if (pending_ && !pending_->empty()) {
+            if (held() > 0) {
                 bytes = bytes.subspan(complete(bytes));
                 const bool whole = missing() == 0;  // missing() may find a fault
                 if (fault_ != FrameFault::none || !whole) {
                     break;
                 }
-                const bool go_on = yield(*pending_, &pending_, on_frame);
+                const bool go_on = yield(pending(), &pending_, true, on_frame);
                 release();
                 if (!go_on) {
                     break;
@@ -145,10 +147,10 @@ public:
                 }
             }
             if (size == 0 || size > bytes.size()) {
-                keep(bytes);
+                keep(bytes, size);
                 break;
             }
-            if (!yield(bytes.first(size), owner, on_frame)) {
+            if (!yield(bytes.first(size), owner, false, on_frame)) {
                 break;
             }
             bytes = bytes.subspan(size);
@@ -162,12 +164,16 @@ public:
     std::uint32_t refused_length() const { return refused_length_; }
 
     // Bytes of the unfinished frame.
-    std::size_t held() const { return pending_ ? pending_->size() : 0; }
+    std::size_t held() const { return pending_ ? pending_->size() - headroom : 0; }
 
 private:
+    // A router can then add a `source` and a tag without copying a large body.
+    static constexpr std::size_t headroom = 256;
+
+    base::ByteView pending() const { return base::ByteView(*pending_).subspan(headroom); }
     template <typename OnFrame>
     [[gnu::always_inline]] bool yield(base::ByteView whole,
-                                      const std::shared_ptr<base::Bytes>* owner,
+                                      const std::shared_ptr<base::Bytes>* owner, bool has_headroom,
                                       OnFrame& on_frame) {
         const std::size_t pin = whole[7];
         if (header_size + pin >= whole.size()) {
@@ -181,6 +187,7 @@ private:
         frame.pin = base::as_text(whole.subspan(header_size, pin));
         frame.body = whole.subspan(header_size + pin);
         frame.owner = owner;
+        frame.has_headroom = has_headroom;
         return on_frame(static_cast<const Frame&>(frame));
     }
 
@@ -201,7 +208,9 @@ private:
     std::size_t missing();
     // Copies bytes to the pending frame until it is complete, and returns their number.
     std::size_t complete(base::ByteView bytes);
-    void keep(base::ByteView bytes);
+    // Begins the pending frame, whose `size` is 0 if it isn't known yet.
+    void keep(base::ByteView bytes, std::size_t size);
+    void grow_for(std::size_t held, std::size_t size);
     void release();
 
     std::uint32_t max_frame_;

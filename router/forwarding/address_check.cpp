@@ -23,9 +23,10 @@ bool asks_own_router(const envelope::EnvelopeView& view, std::string_view home) 
            view.destination == envelope::make_address("router", home) && !view.is_answer();
 }
 
-std::optional<AddressCheck::Wrong> replace_body(Transit& transit, const base::Bytes& body) {
+std::optional<AddressCheck::Wrong> replace_body(
+    Transit& transit, base::ByteView body, const std::shared_ptr<base::Bytes>* owner = nullptr) {
     transit.body = body;
-    transit.owner = nullptr;
+    transit.owner = owner;
     transit.parsed = false;
     if (const char* wrong = transit.parse()) {
         return AddressCheck::Wrong{Refusal::bad_envelope, wrong};
@@ -33,11 +34,16 @@ std::optional<AddressCheck::Wrong> replace_body(Transit& transit, const base::By
     return std::nullopt;
 }
 
-// Adds a key to the envelope, whose new body is in `body`.
+// Adds a key to the envelope. Its new body is in `body`, unless its own buffer has room.
 std::optional<AddressCheck::Wrong> add_key(Transit& transit, base::Bytes& body,
                                            base::ByteView entry) {
+    const base::ByteView rest = transit.body.subspan(transit.view.first_entry);
     body.clear();
-    envelope::append_with_key(body, transit.body, transit.view, entry);
+    envelope::Packer(body).map(std::size_t{transit.view.entries} + 1).raw(entry);
+    if (const base::ByteView joined = transit.join_in_place(body, rest); !joined.empty()) {
+        return replace_body(transit, joined, transit.owner);
+    }
+    base::append(body, rest);
     return replace_body(transit, body);
 }
 

@@ -86,6 +86,7 @@ void Forwarder::on_envelope(Connection& from, const envelope::Frame& frame, base
             : from_router(transit, now);
     } else {
         from.forwarding.last_envelope = now;
+        transit.has_headroom = frame.has_headroom;
         transit.flags &= flag::trace;  // only routers may set the other flags
         transit.hops = frame.hops == 0 ? options_.hop_limit : frame.hops;
         transit.delivery.report_to =

@@ -72,15 +72,20 @@ Forwarder::Sending Forwarder::send_in_flow(Transit& transit, Neighbour& next,
         return Sending::refused;
     }
     const envelope::FlowPrefix prefix(Outflows::next_tag(*flow, transit.flags), transit.body);
-    std::shared_ptr<base::Bytes> shared;
-    if (transit.body.size() >= shared_copy_size_min) {
-        shared = std::make_shared<base::Bytes>();
+    const bool is_large = transit.body.size() >= shared_copy_size_min;
+    base::ByteView tagged =
+        is_large ? transit.join_in_place(prefix.bytes(), transit.body) : base::ByteView();
+    std::shared_ptr<base::Bytes> shared = !tagged.empty() ? *transit.owner
+                                          : is_large      ? std::make_shared<base::Bytes>()
+                                                          : nullptr;
+    if (tagged.empty()) {
+        base::Bytes& copy = is_large ? *shared : tagged_;
+        copy.clear();
+        copy.reserve(prefix.bytes().size() + transit.body.size());
+        base::append(copy, prefix.bytes());
+        base::append(copy, transit.body);
+        tagged = copy;
     }
-    base::Bytes& tagged = shared != nullptr ? *shared : tagged_;
-    tagged.clear();
-    tagged.reserve(prefix.bytes().size() + transit.body.size());
-    base::append(tagged, prefix.bytes());
-    base::append(tagged, transit.body);
     // Only the first router may choose again, and the tag has the duplicate mark.
     header.flags &= static_cast<std::uint8_t>(
         ~(flag::reroutable | flag::returnable | flag::possible_duplicate));

@@ -13,6 +13,20 @@ std::size_t cost_of(std::size_t body) {
 
 }  // namespace
 
+base::ByteView Transit::join_in_place(base::ByteView head, base::ByteView rest) const {
+    if (!has_headroom || owner == nullptr || owner->use_count() != 1) {
+        return {};
+    }
+    const std::span<std::uint8_t> buffer(**owner);
+    if (head.size() + rest.size() > buffer.size() ||
+        buffer.last(rest.size()).data() != rest.data()) {
+        return {};
+    }
+    const std::span<std::uint8_t> joined = buffer.last(head.size() + rest.size());
+    std::ranges::copy(head, joined.begin());
+    return joined;
+}
+
 bool WaitingQueue::add(const Transit& transit, std::size_t most, base::Instant now) {
     const std::size_t cost = cost_of(transit.body.size());
     if (bytes_ + cost > most) {

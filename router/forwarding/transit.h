@@ -76,6 +76,7 @@ struct Transit {
     base::Instant arrived{};
     base::Instant expires = base::never;  // when it stops waiting for a route
     bool parsed = false;
+    bool has_headroom = false;  // see Frame
     Trust trust = Trust::local;
     bool is_protected = false;   // it travels only through a tunnel
     bool is_returnable = false;  // if it is protected, its first router keeps a copy
@@ -116,6 +117,10 @@ struct Transit {
         parsed = false;
         parse();
     }
+
+    // Writes `head` before `rest`, which is the end of the body, and returns both as one. Returns
+    // nothing if the buffer has no room there, or if somebody else has it.
+    base::ByteView join_in_place(base::ByteView head, base::ByteView rest) const;
 
     // Reads the body, unless that was done before. Returns nullptr, or a text that says what is
     // wrong.
