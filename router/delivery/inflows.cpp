@@ -100,8 +100,10 @@ Inflow* Inflows::flow_of(const envelope::FlowTag& tag, std::string_view source,
     }
     if (flow->source.empty()) {
         if (!count_source(source)) {
-            flows_.erase(tag.flow);
-            return latest_ = nullptr;
+            if (is_new) {
+                forget(tag.flow);
+            }
+            return nullptr;
         }
         flow->source = source;
         flow->destination = destination.substr(0, envelope::max_address);
@@ -367,7 +369,8 @@ void Inflows::restore_from(const Connection& client, const envelope::Progress::F
         (flow != nullptr && flow->next != 0)) {
         return;
     }
-    flow = flow != nullptr ? flow : add(id, now);
+    // Nothing shows that the flow is real, so it leaves room for those that routers open.
+    flow = flow == nullptr && flows_.size() < inflows_max / 2 ? add(id, now) : flow;
     if (flow == nullptr) {
         return;
     }

@@ -1,0 +1,59 @@
+// The limits of flows, and what a restart keeps of them. tests/sim/broken_delivery_test.cpp has faults.
+#include "router/handover.h"
+#include "tests/router/mesh.h"
+
+namespace jetway::router::testing::delivery_tests {
+
+// Inflows of a router whose predecessor was killed, and one program.
+struct LastRouter {
+    LastRouter() {
+        options.machine = "a";
+        options.incarnation = 2;
+        client.client_number = 1;
+    }
+
+    static envelope::FlowId earlier_flow(std::uint64_t number) { return number << 16U | 1U; }
+    static envelope::FlowId new_flow(std::uint64_t number) { return number << 16U | 2U; }
+    void report_flows(std::uint64_t count) {
+        envelope::Progress progress;
+        progress.is_whole = true;
+        for (std::uint64_t number = 1; number <= count; ++number) {
+            envelope::Progress::Flow& flow = progress.flows.emplace_back();
+            flow.part.flow = earlier_flow(number);
+            flow.received = 1;
+        }
+        inflows.on_progress(client, progress, now);
+    }
+    bool takes(envelope::FlowId id) {
+        return inflows.flow_of({.flow = id, .number = 1}, "app@b", "sink", false, now) != nullptr;
+    }
+
+    base::Instant now{seconds(1'000)};
+    Options options;
+    ConnectionTable connections;
+    RouteTable table{"a"};
+    Connection& client = *connections.open(options.terminal, "new", terminal::Type::local,
+                                           {.peer_address = "peer"}, now);
+    Inflows inflows{options, connections, table,
+                    [](const Inflow&, const envelope::Receipt&, base::Instant) {}};
+};
+
+TEST_SUITE("router.delivery") {
+    TEST_CASE("a program that reports invented flows leaves room for real ones") {
+        LastRouter router;
+        router.report_flows(140'000);
+        CHECK(router.takes(LastRouter::new_flow(1)));
+    }
+
+    TEST_CASE("a restored flow stays known if its machine has used up its share") {
+        LastRouter router;
+        router.report_flows(1);
+        for (std::uint64_t number = 1; router.takes(LastRouter::new_flow(number));) {
+            ++number;
+        }
+        CHECK_FALSE(router.takes(LastRouter::earlier_flow(1)));
+        CHECK(router.inflows.find(LastRouter::earlier_flow(1)) != nullptr);
+    }
+}
+
+}  // namespace jetway::router::testing::delivery_tests
