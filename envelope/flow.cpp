@@ -70,7 +70,7 @@ bool read_optional_error(Cursor& cursor, std::shared_ptr<const ErrorFields>& to)
         return false;
     }
     ErrorFields error = read_error(raw);
-    for (std::string* text : {&error.code, &error.at, &error.destination}) {
+    for (std::string* text : {&error.code, &error.at, &error.destination, &error.cause}) {
         text->resize(base::utf8_prefix(*text, fate_code_bytes_max).size());
     }
     error.message.resize(base::utf8_prefix(error.message, fate_message_bytes_max).size());

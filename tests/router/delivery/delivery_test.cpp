@@ -54,6 +54,21 @@ TEST_SUITE("router.delivery") {
         CHECK_FALSE(router.takes(LastRouter::earlier_flow(1)));
         CHECK(router.inflows.find(LastRouter::earlier_flow(1)) != nullptr);
     }
+
+    TEST_CASE("the router keeps only the beginning of each text in a program's error") {
+        const std::string long_text(100'000, 'x');
+        Bytes body;
+        envelope::Packer packer(body);
+        packer.map(1).text("flows").array(1).array(6).text(envelope::FlowPart{1}.name());
+        packer.number(1).number(1).array(0).array(1).array(4).number(1).number(1).number(2);
+        packer.map(2).text("message").text(long_text).text(base::Cause::code_key).text(long_text);
+        packer.number(0);
+        const envelope::Progress progress =
+            envelope::read_progress(body).value_or(envelope::Progress{});
+        const envelope::ErrorFields& error = *progress.flows.at(0).fates.at(0).error;
+        CHECK(error.message.size() == 400);
+        CHECK(error.cause.size() == 128);
+    }
 }
 
 }  // namespace jetway::router::testing::delivery_tests
