@@ -120,13 +120,14 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(KeptJobs, incarnations, owned, a
 void to_json(nlohmann::json& to, const StoredLane::Message& one) {
     const auto& [order, report_to, flags, hops] = one.kept;
     to = nlohmann::json::array({one.number, order, report_to.party, report_to.number,
-                                report_to.kind, flags, hops, one.body});
+                                report_to.kind, flags, hops, one.body, one.is_protected});
 }
 
 void from_json(const nlohmann::json& from, StoredLane::Message& one) {
     one = {
         {from.at(1), {from.at(2), from.at(3), from.at(4)}, from.at(5), from.at(6)}, from.at(0), {}};
     from.at(7).get_to(one.body);
+    one.is_protected = from.size() > 8 && from.at(8).get<bool>();
 }
 
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(StoredLane::Flow, id, machine, incarnation,

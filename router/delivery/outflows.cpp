@@ -635,7 +635,8 @@ std::vector<StoredLane> Outflows::store(base::Instant now) {
         }
         for (const ParkedMessage& parked : lanes_.take_parked(lane, now)) {
             ++counters_.handed_over;
-            stored.parked.push_back({parked.message, 0, copy_of(parked.owner, parked.body)});
+            stored.parked.push_back(
+                {parked.message, 0, copy_of(parked.owner, parked.body), parked.is_protected});
         }
         if (!stored.flows.empty() || !stored.parked.empty()) {
             all.push_back(std::move(stored));
@@ -654,7 +655,7 @@ void Outflows::restore(const std::vector<StoredLane>& lanes, bool is_recent, bas
         std::vector<ParkedMessage> parked;
         for (const StoredLane::Message& one : stored.parked) {
             if (is_whole(one)) {
-                parked.push_back({one.kept, one.body, *one.body, 0, now});
+                parked.push_back({one.kept, one.body, *one.body, 0, now, false, one.is_protected});
             }
         }
         lanes_.put_back(lane, std::move(parked), now);

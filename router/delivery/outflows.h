@@ -25,6 +25,7 @@ struct StoredLane {
         KeptMessage kept{};
         FlowNumber number = 0;                // in its flow
         std::shared_ptr<base::Bytes> body{};  // null if its data was dropped
+        bool is_protected = false;            // only for a parked one
     };
     struct Flow {
         FlowId id = 0;

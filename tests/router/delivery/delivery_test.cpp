@@ -69,6 +69,23 @@ TEST_SUITE("router.delivery") {
         CHECK(error.message.size() == 400);
         CHECK(error.cause.size() == 128);
     }
+
+    TEST_CASE("a protected message that waits in its lane stays protected after a restart") {
+        const auto body = std::make_shared<Bytes>();
+        envelope::append_envelope(*body, fields("sink", "app@a"));
+        StoredLane lane{"app@a", "sink"};
+        lane.parked.push_back({.kept = {.order = 1}, .body = body, .is_protected = true});
+        lane.parked.push_back({.kept = {.order = 2}, .body = body});
+        Handover left{.machine = "a"};
+        left.delivery = {.lanes = {lane}, .order = 2};
+
+        Mesh mesh;
+        Router& next = mesh.add("a");
+        next.take_over(read_handover(write_handover(left)).value_or(Handover{}), {}, mesh.now);
+        const Handover again = next.take_handover(mesh.now);
+        CHECK(again.delivery.lanes.at(0).parked.at(0).is_protected);
+        CHECK_FALSE(again.delivery.lanes.at(0).parked.at(1).is_protected);
+    }
 }
 
 }  // namespace jetway::router::testing::delivery_tests
