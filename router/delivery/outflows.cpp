@@ -623,6 +623,7 @@ std::vector<StoredLane> Outflows::store(base::Instant now) {
         for (const Outflow* flow : lane.flows) {
             const SentMessages& sent = flow->sent;
             if (sent.empty()) {
+                listener_.on_forgotten(*flow);
                 continue;
             }
             stored.flows.push_back({flow->id, flow->machine, flow->incarnation, flow->is_protected,

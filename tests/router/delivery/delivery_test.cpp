@@ -1,4 +1,5 @@
 // The limits of flows, and what a restart keeps of them. tests/sim/broken_delivery_test.cpp has faults.
+#include "envelope/cursor.h"
 #include "router/handover.h"
 #include "tests/router/mesh.h"
 
@@ -85,6 +86,38 @@ TEST_SUITE("router.delivery") {
         const Handover again = next.take_handover(mesh.now);
         CHECK(again.delivery.lanes.at(0).parked.at(0).is_protected);
         CHECK_FALSE(again.delivery.lanes.at(0).parked.at(1).is_protected);
+    }
+
+    TEST_CASE("a flow within one machine is handed over only with unsettled messages") {
+        for (const bool is_handled : {false, true}) {
+            CAPTURE(is_handled);
+            Mesh mesh;
+            mesh.add("a");
+            envelope::Hello hello;
+            hello.protocol = {envelope::protocol_version};
+            hello.calls = hello.backlog = hello.flows = true;
+            hello.session = Bytes(16, 1);
+            hello.services = services({"sink"});
+            Peer& sink = mesh.connect("a");
+            sink.say_hello(hello);
+            mesh.wait(milliseconds(50));
+            mesh.service("a").send(fields("sink"));
+            mesh.wait(milliseconds(50));
+
+            const Bytes start = sink.take(Kind::flow).at(0).body;
+            envelope::Cursor cursor(start);
+            std::uint32_t count = 0;
+            std::string_view name;
+            REQUIRE((cursor.read_array(count) && cursor.read_text(name)));
+            Bytes progress;
+            envelope::Packer packer(progress);
+            packer.map(1).text("flows").array(1).array(6).text(name);
+            packer.number(1).number(is_handled ? 1U : 0U).array(0).array(0).number(0);
+            sink.say(Kind::progress, progress);
+            mesh.wait(milliseconds(50));
+            const Handover left = mesh["a"].take_handover(mesh.now);
+            CHECK(left.delivery.inflows.size() == (is_handled ? 0U : 1U));
+        }
     }
 }
 
