@@ -73,6 +73,7 @@ struct Catalog {
     bool is_irregular = false;
     std::uint64_t content = 0;  // a hash of all its bytes
 
+    std::uint64_t hello_incarnation() const { return started != 0 ? started : incarnation; }
     // Call it after a change of the other fields. Unknown keys outside the entries are lost.
     void pack();
     void hash();  // sets only `content`

@@ -61,7 +61,7 @@ bool skip_values(Cursor& cursor, std::uint32_t count) {
     return count == 0;
 }
 
-bool read_optional_error(Cursor& cursor, std::shared_ptr<const ErrorFields>& to) {
+bool read_optional_error(Cursor& cursor, SharedError& to) {
     base::ByteView raw;
     if (cursor.type() != Cursor::Type::map) {
         return cursor.read_nil();
@@ -74,7 +74,7 @@ bool read_optional_error(Cursor& cursor, std::shared_ptr<const ErrorFields>& to)
         text->resize(base::utf8_prefix(*text, fate_code_bytes_max).size());
     }
     error.message.resize(base::utf8_prefix(error.message, fate_message_bytes_max).size());
-    to = std::make_shared<const ErrorFields>(std::move(error));
+    to = shared_error(std::move(error));
     return true;
 }
 

@@ -62,6 +62,12 @@ private:
     std::size_t size_ = 0;
 };
 
+using SharedError = std::shared_ptr<const ErrorFields>;
+
+inline SharedError shared_error(ErrorFields error) {
+    return std::make_shared<const ErrorFields>(std::move(error));
+}
+
 // What has become of some consecutive messages.
 struct Fate {
     enum class Kind : std::uint8_t {
@@ -76,7 +82,7 @@ struct Fate {
     std::uint64_t first = 0;
     std::uint64_t count = 1;
     Kind kind = Kind::handled;
-    std::shared_ptr<const ErrorFields> error{};  // never null if has_error()
+    SharedError error{};  // never null if has_error()
 
     std::uint64_t end() const { return first + count; }
     bool has_error() const { return kind >= Kind::raised && kind <= Kind::refused; }
@@ -96,7 +102,7 @@ struct Receipt {
     FlowNumber received = 0;
     std::optional<std::uint8_t> gap{};  // the round of a message that came too early
     // If it is set, no message after `received` will ever be delivered.
-    std::shared_ptr<const ErrorFields> closed{};
+    SharedError closed{};
     bool is_awaited = false;   // the service will probably be back
     bool is_in_doubt = false;  // an instance has vanished, and may still continue its session
     bool is_restored = false;  // by a program, after its router was killed

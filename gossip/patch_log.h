@@ -19,7 +19,6 @@ public:
     // `after` replaces `before`, which may be null. Without `patches`, the log makes its own.
     void add(const envelope::Catalog* before, const envelope::Catalog& after, Patches patches = {});
     void clear() { patches_ = {}; }
-    bool empty() const { return patches_.empty(); }
     // The patches from the catalog with that content to the present one.
     std::optional<Patches> since(std::uint64_t content) const;
 

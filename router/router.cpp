@@ -430,17 +430,14 @@ std::optional<std::string> Router::next_hop_to_namesake(const envelope::Hello& h
 
 bool Router::is_in_mesh(const envelope::Hello& hello) const {
     const auto known = gossip_.find(hello.machine_id, gossip::RouteOrder::selected_first);
-    const envelope::Catalog* catalog = known ? known->catalog.get() : nullptr;
-    return catalog != nullptr &&
-           (catalog->started != 0 ? catalog->started : catalog->incarnation) == hello.incarnation;
+    return known && known->catalog != nullptr &&
+           known->catalog->hello_incarnation() == hello.incarnation;
 }
 
 bool Router::is_name_held(const envelope::Hello& hello) const {
     const auto known = gossip_.find(hello.machine_id);
     if (known && !known->routes.empty() && known->catalog != nullptr) {
-        const envelope::Catalog& catalog = *known->catalog;
-        return (catalog.started != 0 ? catalog.started : catalog.incarnation) !=
-                   hello.incarnation &&
+        return known->catalog->hello_incarnation() != hello.incarnation &&
                !gossip::is_suspect(known->routes.front().cost);
     }
     return availability_.is_restarting(hello.machine_id, now_);

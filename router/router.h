@@ -191,11 +191,11 @@ public:
     std::optional<std::size_t> link_to(std::string_view peer) const {
         return peering_.dials().to(peer);
     }
-    // True if the link to that machine has a connection on which no HELLO has come yet.
     // See MovedMachines.
     void set_seeds(std::vector<std::uint64_t> hashes) { peering_.set_seeds(std::move(hashes)); }
     void set_has_own_seed(bool has_own_seed) { peering_.set_has_own_seed(has_own_seed); }
     bool has_moved(const std::string& machine) const { return peering_.has_moved(machine); }
+    // True if the link to that machine has a connection on which no HELLO has come yet.
     bool awaits_hello(std::string_view peer) const {
         const std::optional<std::size_t> link = link_to(peer);
         return link && peering_.dials().dialled(*link) != 0;

@@ -62,7 +62,7 @@ void Delivery::settle(const ReportTo& to, Fate fate, base::Instant now) {
         error.is_not_run = false;
         error.has_begun = true;
         fate.kind = std::min(fate.kind, Fate::Kind::failed);
-        fate.error = std::make_shared<const envelope::ErrorFields>(std::move(error));
+        fate.error = envelope::shared_error(std::move(error));
     }
     if (to.kind == ReportTo::Kind::sender) {
         reports_.add(to.party, fate, now);
@@ -120,9 +120,9 @@ bool Delivery::absorbs(const Transit& transit, Refusal refusal, std::string_view
             .is_bounce = true,
             .fates = {
                 {tagged->tag.number, 1, Fate::Kind::refused,
-                 std::make_shared<const envelope::ErrorFields>(envelope::ErrorFields{
-                     std::string(refusal_code(refusal)), std::string(why), options_.machine,
-                     std::string(transit.view.destination.substr(0, envelope::max_address))})}}};
+                 envelope::shared_error(
+                     {std::string(refusal_code(refusal)), std::string(why), options_.machine,
+                      std::string(transit.view.destination.substr(0, envelope::max_address))})}}};
         send_notice(transit.view.source, bounce, transit.trust == Trust::tunnel, now);
     }
     return true;
@@ -145,7 +145,7 @@ Delivery::Told Delivery::on_refused(const Transit& message, Refusal refusal,
         error.is_not_run || (to.kind == ReportTo::Kind::flow && !message.is_possible_duplicate());
     settle(to,
            {.kind = gets_envelope ? Fate::Kind::raised : Fate::Kind::refused,
-            .error = std::make_shared<const envelope::ErrorFields>(std::move(told))},
+            .error = envelope::shared_error(std::move(told))},
            now);
     // A whole backlog can fail at once, and these errors wait for their turn.
     if (to.kind != ReportTo::Kind::sender && message.delivery.was_released &&

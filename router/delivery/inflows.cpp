@@ -43,12 +43,6 @@ std::string_view machine_of_source(std::string_view source) {
 
 }  // namespace
 
-std::shared_ptr<const envelope::ErrorFields> Inflows::error_of(std::string code,
-                                                               std::string message) const {
-    return std::make_shared<const envelope::ErrorFields>(
-        envelope::ErrorFields{std::move(code), std::move(message), options_.machine, {}});
-}
-
 // --- Flows come and go
 
 Inflow* Inflows::find(envelope::FlowId id) {
@@ -308,7 +302,8 @@ void Inflows::settle(envelope::FlowId id, const Fate& fate, base::Instant now) {
 
 void Inflows::close(Inflow& flow, base::Instant now) {
     if (flow.closed == nullptr) {
-        flow.closed = error_of("no-instance", "its instance has ended");
+        flow.closed =
+            envelope::shared_error({"no-instance", "its instance has ended", options_.machine, {}});
     }
     // The first router must not hear that a doubt is over without hearing of the releases.
     flow.owes_history = true;
@@ -320,7 +315,7 @@ void Inflows::refuse_rest(envelope::FlowId id, const envelope::ErrorFields& why,
     if (Inflow* flow = find(id)) {
         --flow->next;
         flow->is_deciding = false;
-        flow->closed = std::make_shared<const envelope::ErrorFields>(why);
+        flow->closed = envelope::shared_error(why);
         flow->is_awaited = is_awaited;
         close(*flow, now);
     }
@@ -350,7 +345,7 @@ void Inflows::apply(Inflow& flow, Share& share, const Connection& client,
             }
             error.at = options_.machine;
             fate.kind = std::min(fate.kind, Fate::Kind::failed);
-            fate.error = std::make_shared<const envelope::ErrorFields>(std::move(error));
+            fate.error = envelope::shared_error(std::move(error));
         }
         record_all(flow, share.take(fate.first, fate.end()), fate, now);
     }
@@ -385,12 +380,15 @@ void Inflows::restore_from(const Connection& client, const envelope::Progress::F
         envelope::Progress::Flow unfinished = report;
         unfinished.begun = 0;
         apply(*flow, share, client, unfinished, now);
-        record_all(*flow, share.take_finished(report),
-                   {.kind = Fate::Kind::failed,
-                    .error = error_of("link-lost",
-                                      "it has run, but the router that had its answer "
-                                      "was killed")},
-                   now);
+        record_all(
+            *flow, share.take_finished(report),
+            {.kind = Fate::Kind::failed,
+             .error = envelope::shared_error({"link-lost",
+                                              "it has run, but the router that had its answer "
+                                              "was killed",
+                                              options_.machine,
+                                              {}})},
+            now);
         for (auto& [first, run] : share.open) {
             run.wants_answer = true;
         }
@@ -493,8 +491,10 @@ std::vector<Inflows::Loss> Inflows::on_ended(const Connection& client, bool has_
 // Each handler begins its messages in the order of their delivery, whatever their flow.
 std::vector<Inflows::Loss> Inflows::give_up(std::uint64_t client, base::Instant now) {
     const Receiver receiver = std::move(receivers_.extract(client).mapped());
-    const Fate lost{.kind = Fate::Kind::failed,
-                    .error = error_of("link-lost", "its service has ended, and may have begun it")};
+    const Fate lost{
+        .kind = Fate::Kind::failed,
+        .error = envelope::shared_error(
+            {"link-lost", "its service has ended, and may have begun it", options_.machine, {}})};
     const Fate released{.kind = receiver.is_exact ? Fate::Kind::released : Fate::Kind::doubted};
     struct Waiting {
         Inflow* flow;

@@ -33,7 +33,7 @@ struct Inflow {
     bool is_protected = false;
     bool is_local = false;
     envelope::FlowNumber next = 1;  // 0 while a program may still restore the flow
-    std::shared_ptr<const envelope::ErrorFields> closed{};
+    envelope::SharedError closed{};
     bool is_awaited = false;  // these three are as in envelope::Receipt
     bool is_restored = false;
     bool is_unknown = false;
@@ -147,8 +147,6 @@ private:
     std::vector<Loss> give_up(std::uint64_t client, base::Instant now);
     void send_receipt(Inflow& flow, base::Instant now);
     void forget_unused(base::Duration unused_for, base::Instant now);
-    std::shared_ptr<const envelope::ErrorFields> error_of(std::string code,
-                                                          std::string message) const;
 
     const Options& options_;
     ConnectionTable& connections_;

@@ -75,7 +75,7 @@ struct Lane {
 
     // The machine that has last closed a flow, why it has, and when it may be tried again.
     std::string closed_by{};
-    std::shared_ptr<const envelope::ErrorFields> why_closed{};
+    envelope::SharedError why_closed{};
     base::Instant retry_at{};
     unsigned closes = 0;  // since a message was last received
 };

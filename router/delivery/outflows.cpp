@@ -175,12 +175,12 @@ void Outflows::settle(Outflow& flow, const Fate& fate, base::Instant now) {
     const bool is_release = !fate.has_error();
     Fate one{.kind = is_release ? Fate::Kind::failed : fate.kind, .error = fate.error};
     if (is_release) {
-        one.error = std::make_shared<const envelope::ErrorFields>(envelope::ErrorFields{
-            .code = fate.kind == Fate::Kind::released ? "no-instance" : "link-lost",
-            .message = "its instance has ended, and its copy had no room here (limits.held)",
-            .at = options_.machine,
-            .destination = {},
-            .is_not_run = fate.kind == Fate::Kind::released});
+        one.error = envelope::shared_error(
+            {.code = fate.kind == Fate::Kind::released ? "no-instance" : "link-lost",
+             .message = "its instance has ended, and its copy had no room here (limits.held)",
+             .at = options_.machine,
+             .destination = {},
+             .is_not_run = fate.kind == Fate::Kind::released});
     }
     for (ParkedMessage& parked : taken) {
         parked.message.flags |=
@@ -194,7 +194,7 @@ void Outflows::settle(Outflow& flow, const Fate& fate, base::Instant now) {
             envelope::ErrorFields error = *one.error;
             Refuser::admit_copy(error);
             error.is_not_run = false;
-            own.error = std::make_shared<const envelope::ErrorFields>(std::move(error));
+            own.error = envelope::shared_error(std::move(error));
         }
         const std::optional<Transit> message =
             parked.owner != nullptr ? std::optional(transit_of(parked)) : std::nullopt;
@@ -218,8 +218,7 @@ void Outflows::fail(Outflow& flow, std::uint64_t first, std::uint64_t end, std::
     if (first < end) {
         settle(flow,
                {first, end - first, Fate::Kind::failed,
-                std::make_shared<const envelope::ErrorFields>(
-                    envelope::ErrorFields{"link-lost", std::move(why), options_.machine, {}})},
+                envelope::shared_error({"link-lost", std::move(why), options_.machine, {}})},
                now);
     }
 }
@@ -251,8 +250,8 @@ void Outflows::close(Outflow& flow, const envelope::Receipt& receipt, base::Inst
     lane.closed_by = flow.machine;
     if (has_releases || !was_closed) {
         lane.why_closed = has_releases
-                              ? std::make_shared<const envelope::ErrorFields>(envelope::ErrorFields{
-                                    "no-instance", "its instance has ended", flow.machine, {}})
+                              ? envelope::shared_error(
+                                    {"no-instance", "its instance has ended", flow.machine, {}})
                               : receipt.closed;
     }
     lane.retry_at = now + first_retry_delay * (1U << std::min(lane.closes++, probe_doublings_max));
@@ -272,8 +271,8 @@ void Outflows::abandon(Outflow& flow, bool fails_received, const std::string& wh
     put_back_released(flow, now);
     lanes_.hurry(now);
     if (had_unreceived) {
-        lane.why_closed = std::make_shared<const envelope::ErrorFields>(envelope::ErrorFields{
-            "link-lost", why + ". It may have arrived", options_.machine, {}});
+        lane.why_closed = envelope::shared_error(
+            {"link-lost", why + ". It may have arrived", options_.machine, {}});
     }
 }
 

@@ -99,7 +99,6 @@ public:
     bool has_messages_under_way() const;
     std::size_t unsettled() const;
     std::size_t bytes() const { return bytes_; }
-    std::size_t size() const { return flows_.size(); }
 
     // For a router that stops: fails a message that is still here, if it is wanted.
     using Filter = std::function<bool(std::string_view source, const KeptMessage&)>;

@@ -233,11 +233,10 @@ void Forwarder::drop_job(const Transit& job, Refusal refusal, base::Instant now)
     if (job.delivery.report_to.is_set() && !calls_.farm().owns(job.job)) {
         delivery_.settle(job.delivery.report_to,
                          {.kind = envelope::Fate::Kind::raised,
-                          .error = std::make_shared<const envelope::ErrorFields>(
-                              envelope::ErrorFields{std::string(refusal_code(refusal)),
-                                                    "the job was withdrawn",
-                                                    options_.machine,
-                                                    {}})},
+                          .error = envelope::shared_error({std::string(refusal_code(refusal)),
+                                                           "the job was withdrawn",
+                                                           options_.machine,
+                                                           {}})},
                          now);
     }
 }

@@ -44,11 +44,6 @@ std::vector<std::uint64_t> JobPeers::incarnations() const {
     return all;
 }
 
-bool JobPeers::is_reachable(std::string_view machine) const {
-    const MachineEntry* known = table_.machine(machine);
-    return known != nullptr && known->reachable();
-}
-
 bool JobPeers::is_sound(std::string_view machine) const {
     return is_reachable(machine) && table_.machine(machine)->is_sound();
 }

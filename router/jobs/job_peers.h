@@ -54,7 +54,9 @@ public:
     std::vector<std::uint64_t> incarnations() const;
     void set_predecessors(std::vector<std::uint64_t> all) { predecessors_ = std::move(all); }
 
-    bool is_reachable(std::string_view machine) const;
+    bool is_reachable(std::string_view machine) const {
+        return availability_.is_reachable(machine);
+    }
     bool is_sound(std::string_view machine) const;
 
     // True if an access rule names the service of one of these addresses.

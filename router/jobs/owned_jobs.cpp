@@ -424,10 +424,9 @@ void OwnedJobs::fail(JobId id, Refusal refusal, std::string why, base::Instant n
 
 // The error is the job's one outcome, so only a flush of its sender hears of it, too.
 void OwnedJobs::end_with(JobId id, const envelope::ErrorFields& error, base::Instant now) {
-    peers_.outlet().settle(std::exchange(jobs_.at(id).report_to, {}),
-                           {.kind = envelope::Fate::Kind::raised,
-                            .error = std::make_shared<const envelope::ErrorFields>(error)},
-                           now);
+    peers_.outlet().settle(
+        std::exchange(jobs_.at(id).report_to, {}),
+        {.kind = envelope::Fate::Kind::raised, .error = envelope::shared_error(error)}, now);
     end(id, now);
 }
 

@@ -68,9 +68,7 @@ struct MachineEntry {
     bool reports_transfers() const { return catalog == nullptr || catalog->transfers; }
     // The incarnation with which its router has started, or 0 for this machine.
     std::uint64_t incarnation() const {
-        return catalog == nullptr      ? 0
-               : catalog->started != 0 ? catalog->started
-                                       : catalog->incarnation;
+        return catalog != nullptr ? catalog->hello_incarnation() : 0;
     }
     // True if it has a route that crosses no suspect link.
     bool is_sound() const { return !gossip::is_suspect(cost); }

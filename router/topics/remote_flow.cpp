@@ -17,10 +17,6 @@ constexpr std::size_t left_incarnations_max = 4;
 // the new messages for twice this time.
 constexpr base::Duration relay_backlog_timeout = Log::age_max / 2;
 
-std::uint64_t incarnation_of(const envelope::Catalog& catalog) {
-    return catalog.started != 0 ? catalog.started : catalog.incarnation;
-}
-
 }  // namespace
 
 RemoteFlow::RemoteFlow(Sources& sources, const Interest& wanted, const Start& start)
@@ -96,7 +92,7 @@ void RemoteFlow::run() {
 }
 
 bool RemoteFlow::awaits_backlog(const envelope::Catalog& catalog) {
-    const bool awaits = !interest.is_latest && incarnation_of(catalog) != incarnation &&
+    const bool awaits = !interest.is_latest && catalog.hello_incarnation() != incarnation &&
                         inlet_ != nullptr && inlet_->is_open() &&
                         inlet_->key().peer != interest.source;
     backlog_due_ =
@@ -105,7 +101,7 @@ bool RemoteFlow::awaits_backlog(const envelope::Catalog& catalog) {
 }
 
 void RemoteFlow::follow_incarnation(const envelope::Catalog& catalog) {
-    const std::uint64_t present = incarnation_of(catalog);
+    const std::uint64_t present = catalog.hello_incarnation();
     predecessor = catalog.continues;
     if (origin && present == incarnation) {
         return;
