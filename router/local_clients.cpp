@@ -182,7 +182,7 @@ void LocalClients::end_namesake(const Connection& client) {
 void LocalClients::on_ended(Connection& client) {
     Delivery& delivery = of_.forwarder.delivery();
     for (envelope::Discard& lost : of_.forwarder.backlogs().on_ended(client)) {
-        if (delivery.inflows().open_at(client.client_number, lost.service) == 0) {
+        if (delivery.inflows().receivers().open_at(client.client_number, lost.service) == 0) {
             of_.forwarder.discards().report(std::move(lost), &client, of_.now);
         }
     }

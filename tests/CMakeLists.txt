@@ -149,7 +149,7 @@ jetway_broken_test(router/forwarding/refuser.cpp doubt JETWAY_WITHOUT_DOUBT)
 jetway_broken_test(router/services/breaker.cpp closing_breakers JETWAY_WITHOUT_CLOSING_BREAKERS)
 jetway_broken_test(router/delivery/outflows.cpp receipts JETWAY_WITHOUT_RECEIPTS)
 jetway_broken_test(router/delivery/inflows.cpp numbers JETWAY_WITHOUT_NUMBERS)
-jetway_broken_test(router/delivery/inflows.cpp ahead JETWAY_WITHOUT_AHEAD)
+jetway_broken_test(router/delivery/flow_receivers.cpp ahead JETWAY_WITHOUT_AHEAD)
 # The libraries have those files in unity batches, and the first definition wins.
 foreach(rule backlogs mark doubt closing_breakers receipts numbers ahead)
   target_link_options(test_sim_without_${rule} PRIVATE LINKER:--allow-multiple-definition)

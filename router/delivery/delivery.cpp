@@ -217,15 +217,15 @@ void Delivery::on_progress(const Connection& client, const envelope::Progress& p
                            base::Instant now) {
     reports_.on_confirmed(client.client_number, progress.reports_read);
     inflows_.on_progress(client, progress, now);
-    inflows_.send_local_receipts(now);
+    inflows_.receipts().send_local(now);
     if (progress.is_closing && !is_stopped_) {
         lanes_.end_patience(client.address, now);
         reports_.write(now);
     }
 }
 
-void Delivery::count_losses(const std::vector<Inflows::Loss>& losses, base::Instant now) {
-    for (const Inflows::Loss& loss : losses) {
+void Delivery::count_losses(const std::vector<FlowReceivers::Loss>& losses, base::Instant now) {
+    for (const FlowReceivers::Loss& loss : losses) {
         discards_.count_ended(loss.service, loss.failed, loss.released, now);
     }
 }
@@ -236,8 +236,8 @@ void Delivery::on_ended(const Connection& client, bool has_said_goodbye, base::I
     if (kept_until != base::Instant::min()) {
         reports_expire_at_ = std::min(reports_expire_at_, kept_until);
     }
-    count_losses(inflows_.on_ended(client, has_said_goodbye, now), now);
-    inflows_.send_local_receipts(now);
+    count_losses(inflows_.receivers().on_ended(client, has_said_goodbye, now), now);
+    inflows_.receipts().send_local(now);
 }
 
 // --- The turn
@@ -246,7 +246,7 @@ void Delivery::on_ended(const Connection& client, bool has_said_goodbye, base::I
 void Delivery::on_table_changed(base::Instant now) {
     outflows_.on_table_changed(now);
     lanes_.hurry(now);
-    inflows_.hurry(now);
+    inflows_.receipts().hurry(now);
 }
 
 void Delivery::turn(base::Instant now) {
@@ -256,8 +256,8 @@ void Delivery::turn(base::Instant now) {
     if (now >= inflows_.next_review()) {
         count_losses(inflows_.review(now), now);
     }
-    if (now >= inflows_.next_receipt()) {
-        inflows_.send_receipts(now);
+    if (now >= inflows_.receipts().next_deadline()) {
+        inflows_.receipts().send_all(now);
     }
     if (now >= outflows_.next_deadline() && !is_stopped_) {
         outflows_.turn(now);
@@ -284,7 +284,7 @@ bool Delivery::has_living_sender(std::string_view source, const KeptMessage& mes
 }
 
 void Delivery::stop(base::Instant now) {
-    inflows_.send_receipts(now);
+    inflows_.receipts().send_all(now);
     lanes_.refuse_if(
         [this](const ParkedMessage& parked) {
             return has_living_sender(transit_of(parked).view.source, parked.message);
@@ -297,7 +297,7 @@ StoredDelivery Delivery::store(base::Instant now) {
     for (const envelope::FlowTag& tag : outlet_.take_unacknowledged()) {
         outflows_.fail_unsent(tag, std::bind_front(&Delivery::has_living_sender, this), now);
     }
-    inflows_.send_receipts(now);
+    inflows_.receipts().send_all(now);
     StoredDelivery stored{outflows_.store(now), {}, reports_.store(now), order_};
     for (const auto& [id, flow] : inflows_.all()) {
         stored.inflows.push_back(flow);

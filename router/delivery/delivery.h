@@ -3,7 +3,9 @@
 //
 //   first router   Lanes           it may wait behind released messages
 //                  Outflows        it gets a number in a flow, and a copy stays
-//   last router    Inflows         it passes if it is the next one, and its program reports on it
+//   last router    Inflows         it passes if it is the next one
+//                  FlowReceivers   its program reports on it, or ends
+//                  ReceiptSender   a receipt goes back
 //   first router   Outflows        a receipt settles it, or it is sent again
 //                  SenderReports   its sender hears of that
 //
@@ -84,8 +86,9 @@ public:
     base::Instant next_deadline() const {
         return std::min({is_stopped_ ? base::never : lanes_.next_deadline(),
                          is_stopped_ ? base::never : outflows_.next_deadline(),
-                         inflows_.next_receipt(), inflows_.next_review(), reports_.next_deadline(),
-                         reports_expire_at_, own_bounces_.empty() ? base::never : base::Instant{}});
+                         inflows_.receipts().next_deadline(), inflows_.next_review(),
+                         reports_.next_deadline(), reports_expire_at_,
+                         own_bounces_.empty() ? base::never : base::Instant{}});
     }
     // True if nothing has become due earlier than the last turn has said.
     bool is_idle() const { return next_deadline() >= planned_; }
@@ -113,7 +116,7 @@ private:
     void send_receipt(const Inflow& flow, const envelope::Receipt& receipt, base::Instant now);
     void send_notice(std::string_view source, const envelope::Receipt& receipt, bool is_protected,
                      base::Instant now);
-    void count_losses(const std::vector<Inflows::Loss>& losses, base::Instant now);
+    void count_losses(const std::vector<FlowReceivers::Loss>& losses, base::Instant now);
     bool has_living_sender(std::string_view source, const KeptMessage& message) const;
 
     const Options& options_;

@@ -5,7 +5,7 @@
 #include <cstring>
 
 #include "envelope/frame.h"
-#include "router/delivery/inflows.h"
+#include "router/delivery/inflow.h"
 #include "router/delivery/outflow.h"
 #include "router/links/neighbour.h"
 
