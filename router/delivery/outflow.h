@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "router/delivery/probe_timer.h"
 #include "router/delivery/sent_messages.h"
 #include "router/forwarding/flow_control.h"
 
@@ -31,19 +32,12 @@ struct Outflow {
     base::Instant resend_at{};
     FlowNumber gap_at = 0;        // the message that was missing last
     unsigned vain_resends = 0;    // of that one
-    std::size_t fates_heard = 0;  // since the last probe
+    ProbeTimer probes{};
 
     base::Instant used_at{};
     base::Instant heard_at{};
     base::Instant sound_at{};      // when its route was last seen to be sound
     base::Instant reachable_at{};  // the same for any route
-    // A probe is due if one of these has not changed for a while.
-    FlowNumber oldest_seen = 0;
-    FlowNumber received_seen = 0;
-    base::Instant oldest_since{};
-    base::Instant received_since{};
-    base::Instant probed_at{};
-    unsigned probes = 0;  // since the last progress
 
     bool has_unreceived() const {
         return !is_closed && sent.first_from(received + 1) < sent.next();

@@ -15,16 +15,15 @@ namespace {
 
 constexpr base::Duration outflow_review_interval = std::chrono::milliseconds(250);
 constexpr base::Duration outflow_idle_time = std::chrono::seconds(10);
-constexpr base::Duration first_probe_delay = std::chrono::seconds(1);
-constexpr unsigned probe_doublings_max = 4;
+constexpr base::Duration quick_sweep_interval = std::chrono::seconds(1);
 // A probe can wait behind a large message for minutes. So after this silence, another one overtakes it.
 constexpr base::Duration outflow_ping_delay = std::chrono::seconds(5);
 constexpr base::Duration outflow_failover_delay = std::chrono::seconds(2);
 constexpr base::Duration first_retry_delay = std::chrono::milliseconds(100);
+constexpr unsigned retry_doublings_max = 4;
 constexpr base::Duration resend_slice_interval = std::chrono::milliseconds(5);
 constexpr std::size_t resend_slice_bytes = std::size_t{256} << 10U;
 constexpr unsigned vain_resends_max = 3;
-constexpr std::size_t unconfirmed_fates_max = 256;
 constexpr std::size_t outflows_max = 131'072;
 constexpr FlowNumber flow_length_max = FlowNumber{1} << 31U;
 // A capability overtakes no envelope of its sender, and no program has this one.
@@ -96,8 +95,7 @@ Outflow* Outflows::open(const Transit& message, const MachineEntry& machine, bas
 
 void Outflows::begin_keeping(Outflow& flow, base::Instant now) {
     flow.heard_at = flow.sound_at = flow.reachable_at = flow.used_at = now;
-    flow.oldest_since = flow.received_since = now;
-    flow.probes = 0;
+    flow.probes.on_first_message(now);
     busy_.insert(flow.id);
     due_ = std::min(due_, now + outflow_review_interval);
 }
@@ -254,7 +252,7 @@ void Outflows::close(Outflow& flow, const envelope::Receipt& receipt, base::Inst
                                     {"no-instance", "its instance has ended", flow.machine, {}})
                               : receipt.closed;
     }
-    lane.retry_at = now + first_retry_delay * (1U << std::min(lane.closes++, probe_doublings_max));
+    lane.retry_at = now + first_retry_delay * (1U << std::min(lane.closes++, retry_doublings_max));
 }
 
 // Nobody can say how far the flow has got.
@@ -298,7 +296,7 @@ void Outflows::on_receipt(const envelope::Receipt& receipt, std::string_view mac
         return;
     }
     flow.heard_at = now;
-    flow.fates_heard += receipt.fates.size() > 1 ? receipt.fates.size() : 0;
+    flow.probes.on_receipt(receipt.fates.size());
     const bool has_gap = receipt.gap == flow.round && !flow.is_closed;
     const bool has_lost_memory = receipt.received < flow.received && !receipt.is_restored &&
                                  (has_gap || receipt.closed != nullptr);
@@ -429,8 +427,7 @@ void Outflows::resend(Outflow& flow, base::Instant now) {
     }
     if (flow.resend_from >= flow.sent.next()) {
         flow.resend_from = 0;
-        flow.probes = 0;
-        flow.probed_at = now;
+        flow.probes.on_resent(now);
         lanes_.hurry(now);
     } else {
         due_ = std::min(due_, now + resend_slice_interval);
@@ -438,25 +435,13 @@ void Outflows::resend(Outflow& flow, base::Instant now) {
 }
 
 void Outflows::probe_if_stalled(Outflow& flow, base::Instant now) {
-    const FlowNumber oldest = flow.sent.first_from(1);
-    const bool has_oldest_moved = std::exchange(flow.oldest_seen, oldest) != oldest;
-    const bool has_arrival = std::exchange(flow.received_seen, flow.received) != flow.received;
     const bool awaits_arrival = flow.has_unreceived();
-    flow.oldest_since = has_oldest_moved ? now : flow.oldest_since;
-    flow.received_since = has_arrival || !awaits_arrival ? now : flow.received_since;
-    const base::Instant stalled_since = std::min(flow.oldest_since, flow.received_since);
-    if (now - stalled_since < first_probe_delay) {
-        flow.probes = 0;
-    }
-    const base::Duration delay =
-        first_probe_delay * (1U << std::min(flow.probes, probe_doublings_max));
-    const bool is_due = now >= std::max(stalled_since, flow.probed_at) + delay;
-    if (!is_due && flow.fates_heard < unconfirmed_fates_max) {
+    const ProbeTimer::Reason reason =
+        flow.probes.take_due(flow.sent.first_from(1), flow.received, awaits_arrival, now);
+    if (reason == ProbeTimer::Reason::none) {
         return;
     }
-    flow.probes += is_due ? 1 : 0;
-    flow.probed_at = now;
-    flow.fates_heard = 0;
+    const bool is_due = reason == ProbeTimer::Reason::stall;
     const bool can_queue =
         is_due && awaits_arrival && flow.resend_from == 0 &&
         outlet_.flow().held().find(
@@ -494,8 +479,7 @@ void Outflows::review(Outflow& flow, base::Instant now) {
                                           machine->incarnation());
     if (is_back) {  // so the next probe is due
         flow.heard_at = now;
-        flow.probes = 0;
-        flow.probed_at = flow.oldest_since = now - first_probe_delay;
+        flow.probes.hurry(now);
     }
     flow.sound_at = is_sound ? now : flow.sound_at;
     flow.reachable_at = is_reachable ? now : flow.reachable_at;
@@ -573,7 +557,7 @@ void Outflows::turn(base::Instant now) {
         }
     }
     const bool is_crowded = flows_.size() > outflows_max / 4;
-    if (now >= swept_at_ + (has_closed || is_crowded ? first_probe_delay : outflow_idle_time)) {
+    if (now >= swept_at_ + (has_closed || is_crowded ? quick_sweep_interval : outflow_idle_time)) {
         forget_idle(is_crowded ? base::Duration{} : outflow_idle_time, now);
     }
     due_ = std::min({due_, busy_.empty() ? base::never : reviewed_at_ + outflow_review_interval,
@@ -678,7 +662,8 @@ void Outflows::restore(const std::vector<StoredLane>& lanes, bool is_recent, bas
             flow.had_instance = true;
             flow.received = one.received;
             flow.round = static_cast<std::uint8_t>((one.round + 1) % envelope::FlowTag::rounds);
-            flow.sound_at = now - first_probe_delay;  // so it is probed when it has a route
+            // So it is probed when it has a route.
+            flow.sound_at = now - ProbeTimer::first_delay;
             if (!is_recent) {
                 abandon(flow, true, "this router was away for too long", now);
             }

@@ -119,6 +119,21 @@ TEST_SUITE("router.delivery") {
             CHECK(left.delivery.inflows.size() == (is_handled ? 0U : 1U));
         }
     }
+
+    TEST_CASE("probes of a stalled flow come ever more rarely, until it moves") {
+        const base::Instant start{seconds(1'000)};
+        ProbeTimer timer;
+        timer.on_first_message(start);
+        std::vector<int> probed_at;
+        for (int second = 0; second < 52; ++second) {
+            const envelope::FlowNumber oldest = second < 50 ? 1U : 2U;
+            if (timer.take_due(oldest, 2, false, start + seconds(second)) ==
+                ProbeTimer::Reason::stall) {
+                probed_at.push_back(second);
+            }
+        }
+        CHECK(probed_at == std::vector{1, 3, 7, 15, 31, 47, 51});
+    }
 }
 
 }  // namespace jetway::router::testing::delivery_tests
