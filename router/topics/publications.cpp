@@ -11,10 +11,7 @@ namespace jetway::router::topics {
 namespace {
 
 constexpr std::size_t published_names_max = 4'096;
-constexpr std::size_t unconfirmed_bytes_max = std::size_t{256} << 10U;
 constexpr std::size_t handed_over_bytes_max = std::size_t{8} << 20U;
-// A client sends what it has kept within this time after its reconnect.
-constexpr base::Duration resumption_time = std::chrono::seconds(1);
 
 base::Error bad_topic() {
     return {"bad-topic",
@@ -125,13 +122,12 @@ Publications::Publisher& Publications::publisher_of(const Connection& client, bo
         return publisher;
     }
     const PublisherSessions::Key key{client.owner, client.session};
-    publisher.is_known = sessions_.has(key);
+    const bool is_known = sessions_.has(key);
     // The client has given its former connection up, which this router may not have noticed yet.
     if (const auto former =
-            publisher.is_known
-                ? std::ranges::find_if(publishers_,
-                                       [&](const auto& one) { return one.second.key == key; })
-                : publishers_.end();
+            is_known ? std::ranges::find_if(publishers_,
+                                            [&](const auto& one) { return one.second.key == key; })
+                     : publishers_.end();
         former != publishers_.end()) {
         on_client_ended(former->first);
     }
@@ -139,52 +135,28 @@ Publications::Publisher& Publications::publisher_of(const Connection& client, bo
     publisher.origin = std::make_shared<const Origin>(
         Origin{context_.options.machine, context_.options.incarnation, client.owner});
     publisher.key = key;
-    publisher.session = sessions_.open(key);
-    if (publisher.is_known && !is_numbered) {
-        note_loss(publisher);
+    publisher.numbers = PublisherNumbers(sessions_.open(key), is_known);
+    if (is_known && !is_numbered) {
+        publisher.numbers.note_loss(serial_, context_.now);
     }
     return publisher;
 }
 
-void Publications::note_loss(Publisher& publisher) {
-    publisher.session->doubted_serial = serial_;
-    publisher.doubts_until = context_.now + resumption_time;
-}
-
 void Publications::number_from(Connection& client, std::uint64_t number, bool is_repeated) {
-    Publisher& publisher = publisher_of(client, true);
-    std::uint64_t& taken = publisher.session->taken;
+    PublisherNumbers& numbers = publisher_of(client, true).numbers;
     // A client that keeps its number has been known without a break, so its repeats have never come.
     const bool is_continued = static_cast<TerminalId>(client.client_number) != client.terminal.id();
-    publisher.skips_repeats = is_repeated && !publisher.is_known && !is_continued;
     // A young router has forgotten no session, and subscribers know that its predecessor was killed.
     const bool may_have_forgotten = began_at_ + PublisherSessions::kept_for <= context_.now;
-    if (number > taken + 1 || publisher.skips_repeats) {
-        if (publisher.is_known || is_continued || may_have_forgotten || number == 1) {
-            note_loss(publisher);
-        }
-        taken = number - 1;
+    if (numbers.go_on_from(number, is_repeated, is_continued, may_have_forgotten)) {
+        numbers.note_loss(serial_, context_.now);
     }
-    publisher.is_known = publisher.is_known || !is_repeated;
-    publisher.next = number;
-}
-
-bool Publications::is_new_message(Publisher& publisher, std::size_t bytes) {
-    if (publisher.next == 0) {
-        return true;
-    }
-    publisher.unconfirmed_bytes += bytes;
-    const std::uint64_t number = publisher.next++;
-    std::uint64_t& taken = publisher.session->taken;
-    return std::exchange(taken, std::max(taken, number)) < number && !publisher.skips_repeats;
 }
 
 void Publications::confirm(Connection& client, Publisher& publisher) {
-    publisher.unconfirmed_bytes = 0;
-    if (const std::uint64_t taken = publisher.session->taken;
-        publisher.next != 0 && std::exchange(publisher.confirmed, taken) != taken) {
+    if (const std::optional<std::uint64_t> taken = publisher.numbers.take_confirmation()) {
         base::Bytes body;
-        envelope::Packer(body).array(2).text("taken").number(taken);
+        envelope::Packer(body).array(2).text("taken").number(*taken);
         context_.tell(client, body);
     }
 }
@@ -199,7 +171,7 @@ void Publications::publish(Connection& client, envelope::Cursor pairs, bool is_r
             refuse(client, name_of(topic), {"bad-envelope", "a message is a str and a bin"}, 1);
             break;
         }
-        if (!is_restored && !is_new_message(publisher, topic.size() + data.size())) {
+        if (!is_restored && !publisher.numbers.take(topic.size() + data.size())) {
             continue;
         }
         const base::Result<Name*> name = admit(client, publisher, name_of(topic));
@@ -212,7 +184,7 @@ void Publications::publish(Connection& client, envelope::Cursor pairs, bool is_r
     for (const auto& [name, refusal] : refused) {
         refuse(client, name, refusal.first, refusal.second);
     }
-    if (publisher.unconfirmed_bytes >= unconfirmed_bytes_max) {
+    if (publisher.numbers.must_confirm()) {
         confirm(client, publisher);
     }
 }
@@ -232,7 +204,7 @@ Stamp Publications::last_stamp(const Values::Value* known, std::string_view topi
     return {.serial = serial, .first = first, .count = count};
 }
 
-base::Result<void> Publications::add(Name& name, const Publisher& publisher, std::string_view topic,
+base::Result<void> Publications::add(Name& name, Publisher& publisher, std::string_view topic,
                                      base::ByteView data, bool is_restored) {
     const Options& options = context_.options;
     const Values::Value* known = name.store->values.find(topic);
@@ -245,7 +217,7 @@ base::Result<void> Publications::add(Name& name, const Publisher& publisher, std
             "too-large",
             "a message must fit into limits.max_frame, and into half of limits.topics"};
     }
-    if (data.empty() && publisher.next != 0) {
+    if (data.empty() && publisher.numbers.is_numbered()) {
         inherited_.counts.erase(std::string(topic));
         ended_.add(topic);
         if (known != nullptr) {
@@ -271,15 +243,15 @@ base::Result<void> Publications::add(Name& name, const Publisher& publisher, std
     }
     // After a loss that nobody could count, the topic's count begins anew.
     const Stamp last = last_stamp(known, topic);
-    std::uint64_t& doubted_serial = publisher.session->doubted_serial;
-    const bool is_after_loss =
-        last.serial != 0 ? last.serial <= doubted_serial : context_.now < publisher.doubts_until;
+    const bool is_after_loss = publisher.numbers.is_after_loss(last.serial, context_.now);
     const bool goes_on = last.serial != 0 && !is_after_loss;
     ++serial_;
     const Stamp stamp{serial_, last.serial, goes_on ? last.first : serial_,
                       (goes_on ? last.count : 0) + (is_restored ? 0 : 1), publisher.number};
     const Missed missed = is_after_loss ? missed_unknown : 0;
-    doubted_serial = is_after_loss && is_restored ? serial_ : doubted_serial;
+    if (is_after_loss && is_restored) {
+        publisher.numbers.extend_loss(serial_);
+    }
     const auto message =
         std::make_shared<Message>(context_.memory, publisher.origin, stamp, topic, data);
     message->is_repeat = is_restored;

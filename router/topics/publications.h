@@ -6,7 +6,7 @@
 #include "router/topics/ended_topics.h"
 #include "router/topics/filter_tree.h"
 #include "router/topics/flow.h"
-#include "router/topics/publisher_sessions.h"
+#include "router/topics/publisher_numbers.h"
 
 namespace jetway::router::topics {
 
@@ -51,24 +51,15 @@ private:
         std::shared_ptr<const Origin> origin;
         std::map<std::string, Name*, std::less<>> names;
         PublisherSessions::Key key;
-        std::shared_ptr<PublisherSessions::Session> session;
-        std::uint64_t next = 0;       // the client's number of its next message; 0 if it uses none
-        std::uint64_t confirmed = 0;  // to the client
-        std::size_t unconfirmed_bytes = 0;
-        bool is_known = false;       // from an earlier connection
-        bool skips_repeats = false;  // it is unknown which of them a router has taken
-        // Until then, restored values and new topics may follow lost messages, too.
-        base::Instant doubts_until = base::Instant::min();
+        PublisherNumbers numbers;
     };
 
     Publisher& publisher_of(const Connection& client, bool is_numbered);
-    void note_loss(Publisher& publisher);
-    bool is_new_message(Publisher& publisher, std::size_t bytes);
     void confirm(Connection& client, Publisher& publisher);
     Refused why_forbidden(const Connection& client, std::string_view name) const;
     base::Result<Name*> admit(const Connection& client, Publisher& publisher,
                               std::string_view name);
-    base::Result<void> add(Name& name, const Publisher& publisher, std::string_view topic,
+    base::Result<void> add(Name& name, Publisher& publisher, std::string_view topic,
                            base::ByteView data, bool is_restored);
     Stamp last_stamp(const Values::Value* known, std::string_view topic);
     void refuse(Connection& client, std::string_view name, const base::Error& why,

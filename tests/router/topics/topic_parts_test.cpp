@@ -3,7 +3,7 @@
 
 #include "router/topics/filter.h"
 #include "router/topics/filter_tree.h"
-#include "router/topics/publisher_sessions.h"
+#include "router/topics/publisher_numbers.h"
 #include "router/topics/rounds.h"
 #include "router/topics/store.h"
 #include "router/topics/turns.h"
@@ -184,6 +184,19 @@ TEST_SUITE("router.topics") {
         next.close({}, start + PublisherSessions::kept_for);
         CHECK_FALSE(sessions.has(key));
         CHECK(next.has(key));  // it is open again
+    }
+
+    TEST_CASE("a publisher's next connection repeats no message, and a gap is a loss") {
+        const auto session = std::make_shared<PublisherSessions::Session>();
+        session->taken = 2;
+        PublisherNumbers numbers(session, true);
+        CHECK_FALSE(numbers.go_on_from(2, true, false, false));
+        CHECK_FALSE(numbers.take(10));
+        CHECK(numbers.take(10));
+        CHECK(numbers.take_confirmation().value_or(0) == 3);
+        CHECK_FALSE(numbers.take_confirmation().has_value());
+        CHECK(numbers.go_on_from(5, false, false, false));
+        CHECK(session->taken == 4);
     }
 }
 
