@@ -25,8 +25,8 @@ struct LastRouter {
         }
         inflows.on_progress(client, progress, now);
     }
-    bool takes(envelope::FlowId id) {
-        return inflows.flow_of({.flow = id, .number = 1}, "app@b", "sink", false, now) != nullptr;
+    bool takes(envelope::FlowId id, std::string_view source = "app@b") {
+        return inflows.flow_of({.flow = id, .number = 1}, source, "sink", false, now) != nullptr;
     }
 
     base::Instant now{seconds(1'000)};
@@ -52,6 +52,7 @@ TEST_SUITE("router.delivery") {
         for (std::uint64_t number = 1; router.takes(LastRouter::new_flow(number));) {
             ++number;
         }
+        CHECK(router.takes(LastRouter::new_flow(1'000'000), "app@c"));
         CHECK_FALSE(router.takes(LastRouter::earlier_flow(1)));
         CHECK(router.inflows.find(LastRouter::earlier_flow(1)) != nullptr);
     }
