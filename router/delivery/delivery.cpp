@@ -36,11 +36,12 @@ Delivery::Delivery(const Options& options, ConnectionTable& connections, const R
                    DeliveryOutlet& outlet)
     : options_(options),
       connections_(connections),
+      table_(table),
       availability_(availability),
       counters_(counters),
       discards_(discards),
       outlet_(outlet),
-      lanes_(options, table, availability, counters, outlet),
+      lanes_(options, connections, table, availability, counters, outlet),
       outflows_(options, table, availability, counters, lanes_, outlet, *this),
       inflows_(options, connections, table, std::bind_front(&Delivery::send_receipt, this)) {}
 
@@ -123,7 +124,7 @@ bool Delivery::absorbs(const Transit& transit, Refusal refusal, std::string_view
                  envelope::shared_error(
                      {std::string(refusal_code(refusal)), std::string(why), options_.machine,
                       std::string(transit.view.destination.substr(0, envelope::max_address))})}}};
-        send_notice(transit.view.source, bounce, transit.trust == Trust::tunnel, now);
+        send_notice(transit.view.source, bounce, transit.trust == Trust::tunnel, transit.from, now);
     }
     return true;
 }
@@ -131,10 +132,13 @@ bool Delivery::absorbs(const Transit& transit, Refusal refusal, std::string_view
 Delivery::Told Delivery::on_refused(const Transit& message, Refusal refusal,
                                     const envelope::ErrorFields& error, base::Instant now) {
     const ReportTo& to = message.delivery.report_to;
-    if (to.kind == ReportTo::Kind::flow &&
+    const envelope::Address service{envelope::split_address(message.view.destination).service,
+                                    options_.machine};
+    // A breaker or a rule refuses only this message, unless another machine could take it.
+    const bool is_final = availability_.has_instance(service) &&
+                          !table_.service(service.service)->is_on_several_machines();
+    if (to.kind == ReportTo::Kind::flow && !is_final &&
         (refusal == Refusal::no_instance || refusal == Refusal::no_route)) {
-        const envelope::Address service{envelope::split_address(message.view.destination).service,
-                                        options_.machine};
         inflows_.refuse_rest(to.party, error, availability_.is_returning(service, now), now);
         return Told::everybody;
     }
@@ -164,14 +168,17 @@ void Delivery::suggest_wait(const Transit& call, envelope::ErrorFields& error) c
     const std::string_view service = envelope::split_address(call.view.destination).service;
     if (call.trust == Trust::local && !call.dry() && !call.view.destination.ends_with('*') &&
         availability_.has_departed(service) && availability_.wait_of(service) == base::Duration{}) {
-        error.message += advice;
+        // The state of a machine stays at the end.
+        const std::size_t state =
+            error.message.ends_with(')') ? error.message.rfind(" (") : std::string::npos;
+        error.message.insert(std::min(state, error.message.size()), advice);
     }
 }
 
 // --- Receipts
 
 void Delivery::send_notice(std::string_view source, const envelope::Receipt& receipt,
-                           bool is_protected, base::Instant now) {
+                           bool is_protected, TerminalId came_from, base::Instant now) {
     const std::string_view machine = envelope::split_address(source).machine;
     if (!envelope::valid_name(machine)) {
         return;
@@ -184,7 +191,14 @@ void Delivery::send_notice(std::string_view source, const envelope::Receipt& rec
     fields.destination = destination;
     fields.error = &code;
     fields.data = data;
-    outlet_.originate(fields, 0, now, is_protected);
+    // A terminal's `announce` rule can hide a machine whose messages still come over that link.
+    const Connection* link = connections_.find(came_from);
+    if (link != nullptr && link->neighbour != 0 && !is_protected &&
+        !availability_.is_reachable(machine)) {
+        outlet_.originate_over(link->neighbour, fields, now);
+    } else {
+        outlet_.originate(fields, 0, now, is_protected);
+    }
 }
 
 void Delivery::send_receipt(const Inflow& flow, const envelope::Receipt& receipt,
@@ -192,7 +206,7 @@ void Delivery::send_receipt(const Inflow& flow, const envelope::Receipt& receipt
     if (flow.is_local) {
         outflows_.on_receipt(receipt, options_.machine, Trust::local, now);
     } else {
-        send_notice(flow.source, receipt, flow.is_protected, now);
+        send_notice(flow.source, receipt, flow.is_protected, flow.came_from, now);
     }
 }
 
@@ -276,18 +290,12 @@ void Delivery::turn(base::Instant now) {
 
 // --- A restart of this router
 
-// Such a sender would hear nothing if no other router followed.
-bool Delivery::has_living_sender(std::string_view source, const KeptMessage& message) const {
-    const std::string_view name = envelope::split_address(source).service;
-    return !message.report_to.is_set() && name.starts_with(envelope::client_prefix) &&
-           connections_.find_client(name) != nullptr;
-}
-
+// A living sender with an older library would hear nothing if no other router followed.
 void Delivery::stop(base::Instant now) {
     inflows_.receipts().send_all(now);
     lanes_.refuse_if(
         [this](const ParkedMessage& parked) {
-            return has_living_sender(transit_of(parked).view.source, parked.message);
+            return lanes_.has_living_sender(transit_of(parked).view.source, parked.message);
         },
         now);
     is_stopped_ = true;
@@ -295,7 +303,7 @@ void Delivery::stop(base::Instant now) {
 
 StoredDelivery Delivery::store(base::Instant now) {
     for (const envelope::FlowTag& tag : outlet_.take_unacknowledged()) {
-        outflows_.fail_unsent(tag, std::bind_front(&Delivery::has_living_sender, this), now);
+        outflows_.fail_unsent(tag, std::bind_front(&Lanes::has_living_sender, &lanes_), now);
     }
     inflows_.receipts().send_all(now);
     StoredDelivery stored{outflows_.store(now), {}, reports_.store(now), order_};

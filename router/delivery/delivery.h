@@ -98,7 +98,7 @@ public:
 
     // This router stops. The next one goes on with the messages, unless their senders can't wait for it.
     void stop(base::Instant now);
-    void write_reports(base::Instant now) { reports_.write(now); }
+    void write_reports(base::Instant now) { reports_.write_all(now); }
     StoredDelivery store(base::Instant now);
     void restore(StoredDelivery stored, std::uint64_t incarnation, base::Duration age,
                  base::Instant now);
@@ -115,12 +115,12 @@ private:
     void on_forgotten(const Outflow& flow) override;
     void send_receipt(const Inflow& flow, const envelope::Receipt& receipt, base::Instant now);
     void send_notice(std::string_view source, const envelope::Receipt& receipt, bool is_protected,
-                     base::Instant now);
+                     TerminalId came_from, base::Instant now);
     void count_losses(const std::vector<FlowReceivers::Loss>& losses, base::Instant now);
-    bool has_living_sender(std::string_view source, const KeptMessage& message) const;
 
     const Options& options_;
     ConnectionTable& connections_;
+    const RouteTable& table_;
     const Availability& availability_;
     Counters& counters_;
     Discards& discards_;

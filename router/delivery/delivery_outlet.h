@@ -27,6 +27,9 @@ public:
     virtual std::vector<envelope::FlowTag> take_unacknowledged() = 0;
     virtual void originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now,
                            bool is_protected) = 0;
+    // The same for a machine without a route: the neighbour is to find the way.
+    virtual void originate_over(LinkId link, envelope::EnvelopeFields fields,
+                                base::Instant now) = 0;
     virtual FlowControl& flow() = 0;
     virtual Refuser& refuser() = 0;
 };

@@ -6,6 +6,7 @@
 
 #include "base/time.h"
 #include "router/delivery/share.h"
+#include "terminal/terminal.h"
 
 namespace jetway::router {
 
@@ -33,6 +34,7 @@ struct Inflow {
     bool owes_history = false;
     bool owes_receipt = false;
     base::Instant used_at{};
+    terminal::TerminalId came_from = 0;  // the link of its latest envelope
 
     Share* share_of(std::uint64_t client, std::uint32_t part) {
         const auto found = std::ranges::find_if(

@@ -86,6 +86,30 @@ void Lanes::erase_if_unused(Lane& lane) {
     }
 }
 
+bool Lanes::is_catching_up(std::string_view source, std::string_view destination) {
+    const Lane* lane = find(source, destination);
+    return lane != nullptr && is_stopped(*lane) &&
+           std::ranges::none_of(lane->flows, &Outflow::is_in_doubt);
+}
+
+bool Lanes::has_living_sender(std::string_view source, const KeptMessage& message) const {
+    const std::string_view name = envelope::split_address(source).service;
+    return !message.report_to.is_set() && name.starts_with(envelope::client_prefix) &&
+           connections_.find_client(name) != nullptr;
+}
+
+// Every sender waits while the network or a router may be the cause.
+bool Lanes::may_await_successor(const Lane& lane, const Transit& message, base::Instant now) const {
+    const auto is_uncertain = [this](const Outflow* flow) {
+        return flow->has_unreceived() || flow->blocks() ||
+               !availability_.is_reachable(flow->machine);
+    };
+    return now < lane.patient_until &&
+           (!has_living_sender(lane.source, {.report_to = message.delivery.report_to}) ||
+            std::ranges::any_of(lane.flows, is_uncertain) ||
+            availability_.is_returning(envelope::split_address(lane.destination), now));
+}
+
 // --- Messages come
 
 void Lanes::insert(Lane& lane, std::vector<ParkedMessage> messages) {
@@ -163,7 +187,7 @@ bool Lanes::park_for_successor(Transit& message, base::Instant now) {
     };
     if (lane == nullptr || lane == draining_ ||
         !(is_stopped(*lane) ||
-          (now < lane->patient_until && std::ranges::any_of(lane->flows, awaits)))) {
+          (may_await_successor(*lane, message, now) && std::ranges::any_of(lane->flows, awaits)))) {
         return false;
     }
     if (!is_stopped(*lane)) {
@@ -206,7 +230,7 @@ Lanes::Step Lanes::await_instance(Lane& lane, Transit& message, const Decision& 
         !availability_
              .of(envelope::split_address(lane.destination), {.since = message.arrived}, now)
              .is_gone();
-    if ((lane.patient_until != base::never && now < lane.patient_until) ||
+    if ((lane.patient_until != base::never && may_await_successor(lane, message, now)) ||
         (is_awaited && leads_to_instance(decision))) {
         return Step::waits;
     }
@@ -282,6 +306,7 @@ void Lanes::drain(Lane& lane, base::Instant now) {
     }
     if (lane.parked.empty() && std::ranges::none_of(lane.flows, &Outflow::blocks)) {
         stopped_.erase({lane.source, lane.destination});
+        ++restarts_;
         erase_if_unused(lane);
     } else {
         const bool is_flowing = step != Step::waits && !lane.parked.empty();

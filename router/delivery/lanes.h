@@ -3,7 +3,8 @@
 //
 // Promises: what waits for a route or a held destination is older than all that is parked in its lane.
 // A lane waits for an instance only if it had unsettled messages when it missed one, and only for
-// Availability::worker_timeout. Then its messages go on like new ones, or get their errors.
+// Availability::worker_timeout. Then its messages go on like new ones, or get their errors. A program
+// with an older library can't say that it closes, so it hears at once that an instance has ended.
 #pragma once
 
 #include <map>
@@ -22,9 +23,10 @@ Transit transit_of(const ParkedMessage& parked);
 class Lanes {
 public:
     // All of these must outlive this object.
-    Lanes(const Options& options, const RouteTable& table, const Availability& availability,
-          Counters& counters, DeliveryOutlet& outlet)
+    Lanes(const Options& options, ConnectionTable& connections, const RouteTable& table,
+          const Availability& availability, Counters& counters, DeliveryOutlet& outlet)
         : options_(options),
+          connections_(connections),
           table_(table),
           availability_(availability),
           counters_(counters),
@@ -44,6 +46,12 @@ public:
     bool is_stopped(const Lane& lane) const {
         return !stopped_.empty() && stopped_.contains({lane.source, lane.destination});
     }
+    // True if a request would overtake messages that are about to go on.
+    bool is_catching_up(std::string_view source, std::string_view destination);
+    // How often a lane has gone on after a stop.
+    std::uint64_t restarts() const { return restarts_; }
+    // True if a connected program gets the message's error only as an envelope.
+    bool has_living_sender(std::string_view source, const KeptMessage& message) const;
     // From now on, the lane's messages wait in it, until turn() finds that they may go on.
     void stop(Lane& lane, base::Instant now);
     // These two return true if they have taken the message: a new one, and one that finds no instance.
@@ -76,6 +84,7 @@ private:
     enum class Step : std::uint8_t { done, waits, waits_for_room };
 
     Lane* look_up(std::string_view source, std::string_view destination);
+    bool may_await_successor(const Lane& lane, const Transit& message, base::Instant now) const;
     void park(Lane& lane, Transit& message, base::Instant now);
     void insert(Lane& lane, std::vector<ParkedMessage> messages);
     ParkedMessage take_first(Lane& lane);
@@ -86,6 +95,7 @@ private:
     void drain(Lane& lane, base::Instant now);
 
     const Options& options_;
+    ConnectionTable& connections_;
     const RouteTable& table_;
     const Availability& availability_;
     Counters& counters_;
@@ -94,6 +104,7 @@ private:
     std::map<Key, Lane*> stopped_;
     Lane* latest_ = nullptr;
     const Lane* draining_ = nullptr;
+    std::uint64_t restarts_ = 0;
     std::size_t waiting_ = 0;
     std::size_t bytes_ = 0;
     base::Instant due_ = base::never;

@@ -37,7 +37,7 @@ constexpr std::string_view probe_destination = "?jetway-probe";
 Outflow* Outflows::current(std::string_view source, std::string_view destination,
                            const MachineEntry& machine, bool is_protected) {
     Lane* lane = lanes_.find(source, destination);
-    if (lane == nullptr || bytes_ > 2 * options_.terminal.held) {
+    if (lane == nullptr || bytes_ > bytes_max()) {
         return nullptr;
     }
     for (Outflow* flow : lane->flows) {
@@ -63,13 +63,23 @@ Outflow& Outflows::add(Lane& lane, FlowId id, const std::string& machine, base::
 
 Outflow* Outflows::open(const Transit& message, const MachineEntry& machine, base::Instant now) {
     const envelope::EnvelopeView& view = message.view;
-    for (auto id = busy_.begin(); id != busy_.end() && bytes_ > 2 * options_.terminal.held; ++id) {
-        drop_data(flows_.at(*id));
+    if (bytes_ > bytes_max()) {
+        std::ranges::for_each(
+            busy_, [this](FlowId id) { drop_data(flows_.at(id), flows_.at(id).received); });
+    }
+    for (auto id = busy_.begin(); id != busy_.end() && bytes_ > bytes_max(); ++id) {
+        Outflow& flow = flows_.at(*id);
+        drop_data(flow, flow.sent.next() - 1);
     }
     if (Outflow* flow = current(view.source, view.destination, machine, message.is_protected)) {
-        return flow;
+        // With nothing under way, a message to a departed service is a new call.
+        if (!flow->sent.empty() || !flow->had_instance ||
+            !availability_.has_departed(envelope::split_address(view.destination).service)) {
+            return flow;
+        }
+        flow->is_closed = true;
     }
-    if (bytes_ > 2 * options_.terminal.held || flows_.size() >= outflows_max) {
+    if (bytes_ > bytes_max() || flows_.size() >= outflows_max) {
         return nullptr;
     }
     // The id is all that a receipt must know, so nobody may guess it from other ids.
@@ -106,14 +116,14 @@ void Outflows::end_keeping(Outflow& flow, std::size_t bytes_before) {
         flow.received = flow.sent.next() - 1;
     }
     if (bytes_ > options_.terminal.held) {
-        drop_data(flow);
+        drop_data(flow, flow.received);
     }
 }
 
-void Outflows::drop_data(Outflow& flow) {
+void Outflows::drop_data(Outflow& flow, FlowNumber last) {
     for (bool has_dropped = true; has_dropped && bytes_ > options_.terminal.held;) {
         const std::size_t before = flow.sent.bytes();
-        has_dropped = flow.sent.drop_oldest_data(flow.received);
+        has_dropped = flow.sent.drop_oldest_data(last);
         bytes_ -= before - flow.sent.bytes();
     }
 }
@@ -490,6 +500,10 @@ void Outflows::review(Outflow& flow, base::Instant now) {
                         .since = is_sound ? flow.heard_at : flow.sound_at,
                         .timeout = availability_.loss_timeout(nullptr)};
     if (availability_.of({{}, flow.machine}, waiter, now).is_gone()) {
+        // Its receipts may have no way back, and then every repetition would run.
+        if (is_sound && flow.has_unreceived() && !has_other_instance(flow, now)) {
+            fail(flow, flow.received + 1U, UINT32_MAX, why + ". It may have arrived", now);
+        }
         return abandon(flow, true, why, now);
     }
     if (!is_sound && flow.has_unreceived() &&

@@ -9,7 +9,8 @@
 //   nothing, and the machine is away     fails if it was received, and else is released with a mark
 //
 // Promises: each message is settled once. Its error has `notRun` only if no flow can have brought it to
-// a handler. The copies stay within limits.held, but then lose the data of received messages.
+// a handler. Beyond limits.held, the copies of received messages lose their data, and beyond
+// bytes_max() all copies do.
 #pragma once
 
 #include <functional>
@@ -77,7 +78,7 @@ public:
     Outflow* open(const Transit& message, const MachineEntry& machine, base::Instant now);
     // True if current() would return this flow again, after it has kept a message.
     bool takes_more(const Outflow& flow) const {
-        return bytes_ <= 2 * options_.terminal.held && flow.sent.next() < UINT32_MAX - 2;
+        return bytes_ <= bytes_max() && flow.sent.next() < UINT32_MAX - 2;
     }
     static envelope::FlowTag next_tag(const Outflow& flow, std::uint8_t flags) {
         return {flow.id, flow.sent.next(), flow.round,
@@ -108,10 +109,14 @@ public:
     void restore(const std::vector<StoredLane>& lanes, bool is_recent, base::Instant now);
 
 private:
+    // A low limits.held must not refuse a burst that fits into the receiver's backlog.
+    std::size_t bytes_max() const {
+        return std::max(2 * options_.terminal.held, std::size_t{128} << 20U);
+    }
     Outflow& add(Lane& lane, FlowId id, const std::string& machine, base::Instant now);
     void begin_keeping(Outflow& flow, base::Instant now);
     void end_keeping(Outflow& flow, std::size_t bytes_before);
-    void drop_data(Outflow& flow);
+    void drop_data(Outflow& flow, FlowNumber last);
     void settle(Outflow& flow, const envelope::Fate& fate, base::Instant now);
     bool put_back_released(const Outflow& flow, base::Instant now);
     void fail(Outflow& flow, std::uint64_t first, std::uint64_t end, std::string why,

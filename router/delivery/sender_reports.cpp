@@ -6,6 +6,7 @@ namespace jetway::router {
 
 namespace {
 constexpr base::Duration handled_report_delay = std::chrono::milliseconds(5);
+constexpr base::Duration sender_silence = std::chrono::seconds(1);
 constexpr std::size_t fates_in_report_max = 512;
 constexpr std::size_t unconfirmed_report_bytes_max = std::size_t{4} << 20U;
 }  // namespace
@@ -16,6 +17,7 @@ bool SenderReports::on_connected(const Connection& client) {
     known.terminal = client.terminal.id();
     known.until = base::never;
     known.written = known.confirmed = 0;
+    known.reads = is_known || client.arrival.user || client.arrival.in_process;
     if (!known.reports.empty()) {
         with_news_.insert(client.client_number);
         write_at_ = {};
@@ -42,6 +44,10 @@ void SenderReports::drop_oldest(Client& client) {
 
 void SenderReports::on_confirmed(std::uint64_t client, std::uint64_t reports_read) {
     const auto found = clients_.find(client);
+    if (found != clients_.end() && !std::exchange(found->second.reads, true) &&
+        with_news_.contains(client)) {
+        write_at_ = {};
+    }
     while (found != clients_.end() && found->second.confirmed < reports_read &&
            found->second.written > 0) {
         drop_oldest(found->second);
@@ -57,13 +63,22 @@ void SenderReports::add(std::uint64_t client, const envelope::Fate& fate, base::
     if (news.empty()) {
         with_news_.insert(client);
     }
+    found->second.reads = found->second.reads || fate.has_error();
     if (news.empty() || !news.back().extend(fate)) {
         news.push_back(fate);
     }
     write_at_ = std::min(write_at_, fate.is_urgent() ? now : now + handled_report_delay);
 }
 
+base::Instant SenderReports::earliest_report(const Client& client) const {
+    Connection* connection = client.reads ? nullptr : connections_.find(client.terminal);
+    return connection != nullptr && connection->terminal.counters().pings == 0
+               ? connection->forwarding.last_envelope + sender_silence
+               : base::Instant::min();
+}
+
 void SenderReports::write_to(Client& client, base::Instant now) {
+    client.reads = true;
     const std::span<const envelope::Fate> news = client.news;
     for (std::size_t at = 0; at < news.size(); at += fates_in_report_max) {
         base::Bytes& report = client.reports.emplace_back();
@@ -86,10 +101,24 @@ void SenderReports::write_to(Client& client, base::Instant now) {
     }
 }
 
+void SenderReports::write_all(base::Instant now) {
+    for (auto& [number, client] : clients_) {
+        client.reads = true;
+    }
+    write(now);
+}
+
 void SenderReports::write(base::Instant now) {
     write_at_ = base::never;
     for (const std::uint64_t number : std::exchange(with_news_, {})) {
-        if (const auto found = clients_.find(number); found != clients_.end()) {
+        const auto found = clients_.find(number);
+        if (found == clients_.end()) {
+            continue;
+        }
+        if (const base::Instant at = earliest_report(found->second); at > now) {
+            with_news_.insert(number);
+            write_at_ = std::min(write_at_, at);
+        } else {
             write_to(found->second, now);
         }
     }
@@ -105,7 +134,7 @@ base::Instant SenderReports::expire(base::Instant now) {
 }
 
 SenderReports::Stored SenderReports::store(base::Instant now) {
-    write(now);
+    write_all(now);
     Stored all;
     for (const auto& [number, client] : clients_) {
         all[number].assign(client.reports.begin(), client.reports.end());

@@ -2,6 +2,10 @@
 //
 // Promises: limits.errors doesn't apply. A report is kept until its program has confirmed it, and is
 // repeated if the program continues its session on another connection.
+//
+// A script may send over TCP, and exit without close(). Anything that we write then resets the
+// connection, and its kernel drops the unsent messages. So good news wait for a PING, a PROGRESS or
+// a second of silence.
 #pragma once
 
 #include <deque>
@@ -30,6 +34,7 @@ public:
     // Does nothing if the client is gone.
     void add(std::uint64_t client, const envelope::Fate& fate, base::Instant now);
     void write(base::Instant now);
+    void write_all(base::Instant now);  // for a router that stops
     // Returns when to call it again.
     base::Instant expire(base::Instant now);
     base::Instant next_deadline() const { return write_at_; }
@@ -46,8 +51,10 @@ private:
         std::size_t bytes = 0;            // of those
         std::size_t written = 0;          // how many of those this connection has got
         std::uint64_t confirmed = 0;      // on this connection
+        bool reads = false;               // so it may get reports at once
     };
 
+    base::Instant earliest_report(const Client& client) const;
     void write_to(Client& client, base::Instant now);
     static void drop_oldest(Client& client);
 

@@ -174,9 +174,8 @@ void FlowControl::on_event_queued(const Connection& to, const ServiceEntry& serv
         if (found != services_.end() && !found->second.is_stalled() &&
             std::ranges::count_if(service.offers, listens) > 1) {
             Congestion& queue = found->second;
-            const base::Duration timeout = stall_timeout_of(&service, options_.hold_timeout);
             queue.silent_since = std::min(queue.silent_since, now);
-            queue.stall_timeout = std::max(timeout, queue.stall_timeout.value_or(timeout));
+            queue.stall_timeout = listener_stall_timeout;  // a frozen program is no outage
         }
     }
 }

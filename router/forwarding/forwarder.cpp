@@ -257,9 +257,11 @@ void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, b
     Transit transit;
     transit.origin = Origin::self;
     transit.flags = flags;
-    const bool tells_of_hop_limit =
-        fields.error != nullptr && fields.error->code == envelope::notice::pool_too_far;
-    transit.hops = tells_of_hop_limit ? std::uint8_t{UINT8_MAX} : options_.hop_limit;
+    // The other machine may have a higher hop limit.
+    const bool must_get_back =
+        fields.error != nullptr && (fields.error->code == envelope::notice::pool_too_far ||
+                                    fields.error->code == envelope::notice::receipt);
+    transit.hops = must_get_back ? std::uint8_t{UINT8_MAX} : options_.hop_limit;
     transit.body = *body;
     transit.owner = &body;
     transit.arrived = now;
@@ -302,6 +304,8 @@ void Forwarder::bind(Transit& transit, base::Instant now) {
         Decision by_http;
         by_http.outcome = Decision::Outcome::asked;
         carry_out(transit, to, by_http, now);
+    } else if (!delivery_.lanes().is_clear() && wait_behind_messages(transit, decision, now)) {
+        return;
     } else if (transit.view.id.empty() || !offer_to_farm(transit, to, decision, now)) {
         carry_out(transit, to, decision, now);
     }

@@ -243,6 +243,7 @@ private:
     void send_as(Transit& message, const Decision& decision, base::Instant now) override;
     bool has_room(const Transit& message, const Decision& decision) const override;
     void send_tagged(Transit& envelope, base::Instant now) override;
+    void originate_over(LinkId link, envelope::EnvelopeFields fields, base::Instant now) override;
     std::deque<WaitingQueue::Entry> take_queued(const WaitingQueue::Filter& is_wanted) override;
     std::vector<envelope::FlowTag> take_unacknowledged() override;
     void settle(const ReportTo& to, const envelope::Fate& fate, base::Instant now) override {
@@ -310,6 +311,8 @@ private:
     bool somebody_waits(const Transit& transit, base::Instant now);
     void wait_for_route(Transit& transit, base::Instant now);
     bool wait_behind_rebound(Transit& transit, base::Instant now);
+    bool wait_behind_messages(Transit& transit, const Decision& decision, base::Instant now);
+    void bind_waiting(WaitingQueue::Entry& entry, base::Instant now);
     bool wait_for_return(Transit& transit, Refusal refusal, base::Instant now);
     void send_job(Transit& job, const MachineEntry& machine, TerminalId worker,
                   base::Instant now) override;

@@ -120,6 +120,7 @@ void Forwarder::from_flow(Transit& transit, const envelope::TaggedBody& tagged, 
     if (flow == nullptr) {
         return refuser_.drop(Refusal::overloaded);
     }
+    flow->came_from = transit.from;
     if (is_probe) {
         inflows.on_probe(*flow, tagged.tag,
                          envelope::read_probe(transit.view.data).value_or(envelope::Probe{}), now);
@@ -204,6 +205,22 @@ bool Forwarder::has_room(const Transit& message, const Decision& decision) const
 
 void Forwarder::send_tagged(Transit& envelope, base::Instant now) {
     follow_pin(envelope, Refusal::no_route, "the machine can't be reached", now);
+}
+
+void Forwarder::originate_over(LinkId link, envelope::EnvelopeFields fields, base::Instant now) {
+    const std::string own_address = envelope::make_address("router", options_.machine);
+    fields.source = own_address;
+    const auto body = std::make_shared<base::Bytes>();
+    envelope::append_envelope(*body, fields);
+    ++counters_.originated;
+    Transit transit;
+    transit.origin = Origin::self;
+    transit.trust = Trust::link;  // so it asks for no direct link
+    transit.hops = UINT8_MAX;
+    transit.pin = envelope::split_address(fields.destination).machine;
+    transit.arrived = now;
+    transit.set_body(body);
+    forward(transit, link, now);
 }
 
 std::deque<WaitingQueue::Entry> Forwarder::take_queued(const WaitingQueue::Filter& is_wanted) {

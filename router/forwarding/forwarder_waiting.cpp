@@ -15,6 +15,7 @@ void Forwarder::wait_for_route(Transit& transit, base::Instant now) {
     if (transit.delivery.order != 0 && delivery_.lanes().park_for_successor(transit, now)) {
         return;
     }
+    transit.lack = transit.lack == Lack::turn ? Lack::route : transit.lack;
     const RouteWait::Added added = waiting_.add(transit, now);
     if (added == RouteWait::Added::waits && transit.arrived == now) {
         flow_.on_route_wait(transit, waiting_.bytes(), now);
@@ -30,8 +31,11 @@ bool Forwarder::wait_for_return(Transit& transit, Refusal refusal, base::Instant
     if (transit.delivery.report_to.kind == ReportTo::Kind::flow) {
         return false;  // its first router lets it wait
     }
+    // No successor helps a message that a rule or a breaker keeps from an instance.
+    const envelope::Address to = envelope::split_address(transit.view.destination);
     if (transit.delivery.order != 0 &&
         (refusal == Refusal::no_instance || refusal == Refusal::no_route) &&
+        (!availability_.has_instance(to) || availability_.is_returning(to, now)) &&
         delivery_.lanes().park_for_successor(transit, now)) {
         return true;
     }
@@ -64,6 +68,24 @@ bool Forwarder::wait_behind_rebound(Transit& transit, base::Instant now) {
            wait_for_return(transit, Refusal::no_instance, now);
 }
 
+// Programs confirm their messages with a request, so that must not overtake them after a restart.
+bool Forwarder::wait_behind_messages(Transit& transit, const Decision& decision,
+                                     base::Instant now) {
+    const envelope::EnvelopeView& view = transit.view;
+    const bool can_go = decision.outcome == Decision::Outcome::delivered ||
+                        decision.outcome == Decision::Outcome::forwarded;
+    if (!can_go || transit.delivery.order != 0 || transit.origin != Origin::service ||
+        transit.is_job() || !delivery_.lanes().is_catching_up(view.source, view.destination) ||
+        availability_.pool_policy(envelope::split_address(view.destination).service) != nullptr) {
+        return false;
+    }
+    if (std::exchange(transit.lack, Lack::turn) != Lack::turn) {
+        transit.expires = std::min(now + Availability::restart_timeout,
+                                   now + (Availability::just_before_timeout(view, now) - now) / 2);
+    }
+    return waiting_.add(transit, now) == RouteWait::Added::waits;
+}
+
 // Refuses an envelope that has waited here for longer than its sender waits for the answer.
 bool Forwarder::somebody_waits(const Transit& transit, base::Instant now) {
     if (transit.view.sender_gave_up()) {
@@ -93,27 +115,35 @@ void Forwarder::on_table_changed(base::Instant now) {
         });
     }
     for (WaitingQueue::Entry& entry : without_route) {
-        entry.transit.flow.has_had_room = true;
-        Transit& transit = entry.ready(now);
-        end_wait(transit.arrived, now, [&] {
-            if (parse(transit, now) && somebody_waits(transit, now)) {
-                if (transit.listener != 0) {
-                    copy_to_returning(transit, now);
-                } else if (transit.origin == Origin::router || transit.is_copy_for_one_machine()) {
-                    from_router(transit, now);
-                } else {
-                    bind(transit, now);
-                }
-            }
-        });
+        bind_waiting(entry, now);
     }
     flow_.on_route_wait_shorter(waiting_.bytes(), now);
+}
+
+void Forwarder::bind_waiting(WaitingQueue::Entry& entry, base::Instant now) {
+    entry.transit.flow.has_had_room = true;
+    Transit& transit = entry.ready(now);
+    end_wait(transit.arrived, now, [&] {
+        if (parse(transit, now) && somebody_waits(transit, now)) {
+            if (transit.listener != 0) {
+                copy_to_returning(transit, now);
+            } else if (transit.origin == Origin::router || transit.is_copy_for_one_machine()) {
+                from_router(transit, now);
+            } else {
+                bind(transit, now);
+            }
+        }
+    });
 }
 
 void Forwarder::on_deadline(base::Instant now) {
     backlogs_.on_deadline(now);
     discards_.on_deadline(now);
     for (WaitingQueue::Entry& entry : waiting_.take_expired(now)) {
+        if (entry.transit.lack == Lack::turn) {
+            bind_waiting(entry, now);
+            continue;
+        }
         Transit& transit = entry.ready(now);
         end_wait(transit.arrived, now, [&] {
             if (!parse(transit, now)) {
@@ -176,7 +206,14 @@ void Forwarder::report_carried(base::Instant now) {
 }
 
 void Forwarder::flow_turn(base::Instant now) {
+    const std::uint64_t restarts = delivery_.lanes().restarts();
     delivery_.turn(now);
+    if (delivery_.lanes().restarts() != restarts && waiting_.size() > 0) {
+        const auto awaits_turn = [](const auto& one) { return one.transit.lack == Lack::turn; };
+        for (WaitingQueue::Entry& entry : waiting_.take_if(awaits_turn)) {
+            bind_waiting(entry, now);
+        }
+    }
     if (now >= report_carried_at_) {
         report_carried(now);
     }

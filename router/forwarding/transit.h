@@ -61,7 +61,12 @@ struct FlowMark {
 };
 
 // What an envelope in RouteWait lacks. That decides its error if the wait is in vain.
-enum class Lack : std::uint8_t { route, instance, listed_instance };
+enum class Lack : std::uint8_t {
+    route,
+    instance,
+    listed_instance,
+    turn,  // behind its sender's messages; it then goes on without an error
+};
 
 // The views point into the frame, which its reader owns.
 struct Transit {

@@ -100,16 +100,19 @@ bool Availability::is_reachable(std::string_view machine) const {
     return known != nullptr && known->reachable();
 }
 
-// No wait helps a call that an instance which is up can't take, or one to a misspelt machine.
-bool Availability::awaits_instance(const envelope::Address& to) const {
+bool Availability::has_instance(const envelope::Address& to) const {
     const ServiceEntry* service = table_.service(to.service);
     const auto is_there = [&](const Offer& offer) {
         const MachineEntry& machine = table_.machine_at(offer.machine);
         return offer.up() && machine.reachable() &&
                (to.machine.empty() || to.machine == machine.name);
     };
-    return wait_of(to.service) > base::Duration{} &&
-           (service == nullptr || std::ranges::none_of(service->offers, is_there)) &&
+    return service != nullptr && std::ranges::any_of(service->offers, is_there);
+}
+
+// No wait helps a call that an instance which is up can't take, or one to a misspelt machine.
+bool Availability::awaits_instance(const envelope::Address& to) const {
+    return wait_of(to.service) > base::Duration{} && !has_instance(to) &&
            (to.machine.empty() || to.machine == options_.machine ||
             machines().state_of(to.machine) != Reachability::State::unknown);
 }

@@ -102,6 +102,8 @@ public:
     // How long calls wait while this service has no instance. It is zero for an unknown name.
     base::Duration wait_of(std::string_view service) const;
     base::Duration mesh_wait() const;  // for a service whose policy has none
+    // True if an instance is up at that address, on a machine that has a route.
+    bool has_instance(const envelope::Address& to) const;
     // True if the service is known, and none of its instances is up.
     bool has_departed(std::string_view service) const;
     bool is_restarting(std::string_view machine, base::Instant now) const {

@@ -28,7 +28,8 @@ base::Result<void> save_handover(const std::string& path, router::Handover& hand
 
 base::Result<void> load_handover(const std::string& path, router::Router& router,
                                  base::Instant now) {
-    constexpr std::size_t size_max = std::size_t{256} << 20U;
+    // The copies of unsettled messages, and the parked ones, come on top of jobs and sessions.
+    const std::size_t size_max = (std::size_t{384} << 20U) + 4 * router.options().terminal.held;
     if (io::is_missing(path)) {
         return {};
     }
