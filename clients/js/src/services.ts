@@ -293,7 +293,8 @@ export class Services {
       this.#endInFlow(arrived, now, RELEASED); // another instance gets it
       return;
     }
-    this.#endInFlow(arrived, now, FAILED, { code: error.begun ? "link-lost" : error.code, message: error.message, notRun: !error.begun });
+    const kind = isOneWay(arrived) ? FAILED : RAISED; // an error answer has its own receiver
+    this.#endInFlow(arrived, now, kind, { code: error.begun ? "link-lost" : error.code, message: error.message, notRun: !error.begun });
     if (arrivedAt === undefined && isOneWay(arrived)) {
       this.#connection.host.warn("discarded", `discarded a message from ${envelope.source} to ${service}: ${error.code}: ${error.message}`);
     }

@@ -254,15 +254,15 @@ private:
         }
     }
 
-    // The sender hears of it, unless it is the handler's own error.
+    // The sender hears of it, unless it is the handler's own error, or an error answer goes out.
     void fail_in_flow(const Asked& asked, JetwayError error) {
         Flows& flows = protocol_.flows();
         const bool is_one_way = is_nobody(asked.asker);
+        const FateKind discarded = is_one_way ? FateKind::failed : FateKind::raised;
         if (!error.begun || (is_one_way && error.code == "bad-data")) {
-            flows.fail(asked.place, FateKind::failed,
-                       not_run(JetwayError(error.code, error.message)));
+            flows.fail(asked.place, discarded, not_run(JetwayError(error.code, error.message)));
         } else if (error.cause == "given-up") {
-            flows.fail(asked.place, FateKind::failed, JetwayError("link-lost", error.message));
+            flows.fail(asked.place, discarded, JetwayError("link-lost", error.message));
         } else if (is_one_way && send_failure_of(error).is_from_send) {
             flows.fail(asked.place, FateKind::failed,
                        JetwayError("link-lost", std::string("its handler could not pass it on: ") +

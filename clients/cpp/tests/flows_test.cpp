@@ -1,0 +1,104 @@
+// What a client tells its router about messages, and what it does with the router's reports.
+#include <doctest/doctest.h>
+#include <jetway/detail/services.h>
+
+using jetway::Bytes;
+using jetway::JetwayError;
+using jetway::Value;
+using namespace jetway::detail;
+using namespace std::chrono_literals;
+
+namespace {
+
+// A client without a socket, which serves `stage`. The test plays a router that has flows.
+struct InFlows {
+    explicit InFlows(bool is_network = false)
+        : protocol({{}, is_network},
+                   {[](const std::string&) {},
+                    [this](Incoming one) { services.put(std::move(one), now); },
+                    [this](const JetwayError& error) { errors.push_back(error); },
+                    [](int, const std::string&) {}}) {
+        services.inbox().add("stage", {}, 3, Runner::main, {});
+    }
+
+    // `earlier` is how many envelopes the router has got so far.
+    void greet(int earlier = 0) {
+        protocol.connected(now);
+        receive(FrameKind::hello, Value::Map{{"address", "client-1@a"},
+                                             {"jobs", true},
+                                             {"backlog", true},
+                                             {"flows", true},
+                                             {"session", protocol.session()},
+                                             {"received", earlier},
+                                             {"earlier", earlier},
+                                             {"limits", Value::Map{{"maxFrame", 1000}}}});
+        receive(FrameKind::flow, Value::Array{"flow", 1, false});
+    }
+    void receive(FrameKind kind, const Value& body, std::uint8_t flags = 0) {
+        Bytes bytes;
+        write_frame(bytes, kind, pack(body), flags);
+        protocol.received(bytes.data(), bytes.size(), now);
+    }
+    void receive_message(const char* destination, const char* reply_to = nullptr) {
+        Value::Map fields{{"source", "client-5@a"}, {"destination", destination}};
+        if (reply_to != nullptr) {
+            fields.emplace_back("replyTo", reply_to);
+        }
+        receive(FrameKind::envelope, fields, settles_flag);
+    }
+    // The bodies of the frames of this kind that the client writes now.
+    Value::Array written(FrameKind kind) {
+        FrameReader reader;
+        for (auto next = protocol.output(now); next.second > 0; next = protocol.output(now)) {
+            reader.add(next.first, next.second);
+            protocol.written(next.second);
+        }
+        Value::Array all;
+        for (Frame frame; reader.next(frame);) {
+            if (frame.kind == kind) {
+                all.push_back(Unpacker(frame.body).value());
+            }
+        }
+        return all;
+    }
+    void send(const Value& data) {
+        Call call;
+        call.kind = Call::Kind::send;
+        call.destination = "far";
+        call.timeout = 1s;
+        call.done = [this](const Outcome& outcome) { thrown = outcome.error; };
+        pack_fields(call, {}, nullptr, data);
+        protocol.calls().start(std::move(call), now);
+    }
+
+    Time now{1h};
+    std::vector<JetwayError> errors;
+    std::optional<JetwayError> thrown;  // by the last send()
+    Protocol protocol;
+    Services services{protocol};
+};
+
+}  // namespace
+
+TEST_CASE_FIXTURE(InFlows, "a discarded message has the fate `raised` if it gets an error answer") {
+    greet();
+    receive_message("client-9");
+    receive_message("client-9", "printer");
+    for (const char* reply_to : {"echo", "printer"}) {
+        receive_message("stage", reply_to);
+        services.inbox().take(Runner::main);
+    }
+    receive_message("stage", "printer");
+    services.close(now, 0s);
+    services.turn(now, [] {});
+    std::map<int, std::pair<FateKind, Value>> fates;
+    const Value report = written(FrameKind::progress).at(0);
+    for (const Value& fate : report["flows"][0][4].array()) {
+        fates[fate[0].as<int>()] = {static_cast<FateKind>(fate[2].as<int>()), fate[3]["code"]};
+    }
+    CHECK((fates == decltype(fates){{1, {FateKind::failed, "no-instance"}},
+                                    {2, {FateKind::raised, "no-instance"}},
+                                    {3, {FateKind::failed, "link-lost"}},
+                                    {4, {FateKind::raised, "link-lost"}},
+                                    {5, {FateKind::released, {}}}}));
+}

@@ -1,0 +1,37 @@
+// What a client tells its router about messages, and what it does with the router's reports.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { ENVELOPE, FLOW, frame, PROGRESS, SETTLES, setFlags } from "../dist/frames.js";
+import { FAILED, RAISED, RELEASED } from "../dist/unsettled.js";
+import { ADDRESS, World } from "./world.js";
+
+const session = new Uint8Array(16).fill(7);
+const WITH_FLOWS = { jobs: true, backlog: true, flows: true };
+const bodiesOf = (kind, frames) => frames.filter(([one]) => one === kind).map(([, body]) => body);
+
+/** A client that serves `stage`, and has got one message with each of these fields. */
+function stage(concurrency, ...messages) {
+  const world = new World({ session }).serve("stage", concurrency);
+  world.greet(ADDRESS, WITH_FLOWS).envelopes();
+  world.hears(FLOW, ["flow", 1, false]);
+  for (const fields of messages) {
+    const bytes = frame(ENVELOPE, { source: "client-5@a", destination: "stage", ...fields });
+    setFlags(bytes, undefined, SETTLES);
+    world.protocol.received(bytes, world.now);
+  }
+  world.written();
+  return world;
+}
+
+test("a discarded message has the fate `raised` if it gets an error answer", () => {
+  const world = stage(4, {}, { replyTo: "printer" }, { id: 7 }, { replyTo: "echo" }, { replyTo: "printer" });
+  world.protocol.close(0, world.now);
+  world.pass(10);
+  const frames = world.written();
+  const fates = bodiesOf(PROGRESS, frames).flatMap(({ flows }) => flows[0][4]);
+  assert.deepEqual(fates.map(([first, count, kind, error]) => [first, count, kind, error?.code]),
+    [[5, 1, RELEASED, undefined], [1, 1, FAILED, "link-lost"], [2, 2, RAISED, "link-lost"], [4, 1, FAILED, "link-lost"]]);
+  assert.deepEqual(bodiesOf(ENVELOPE, frames).map(({ destination }) => destination), ["printer", "client-5@a", "echo"]);
+});
