@@ -102,3 +102,14 @@ TEST_CASE_FIXTURE(InFlows, "a discarded message has the fate `raised` if it gets
                                     {4, {FateKind::raised, "link-lost"}},
                                     {5, {FateKind::released, {}}}}));
 }
+
+TEST_CASE_FIXTURE(InFlows, "the error that replaces a too large answer names its hairpin") {
+    greet();
+    receive_message("stage", "printer");
+    Call answer;
+    pack_fields(answer, {}, nullptr, Bytes(2000));
+    services.answer(services.inbox().take(Runner::main).number, std::move(answer), now);
+    const Value error = written(FrameKind::envelope).at(0);
+    CHECK(error["error"]["code"] == "failed");
+    CHECK(error["jetway:answers"] == Value::Array{"flow", 1});
+}

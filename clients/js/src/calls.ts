@@ -145,12 +145,12 @@ export class Calls {
       this.giveUp(message, `it ${text}`);
       return;
     }
-    const { inReplyTo } = message.fields;
+    const { inReplyTo, answers } = message.fields;
     const error = { code: "failed", message: `the answer ${text}`, begun: true };
     this.messages.delete(message);
     this.#connection.host.warn("answer", `${error.message}: ${message.destination} got an error instead`);
     const headers = packTrace(message.trace); // only once: the context itself may be too large
-    this.post(reply(message.destination, { inReplyTo: inReplyTo ?? 0, headers, error }, now, message.from, message.job));
+    this.post(reply(message.destination, { inReplyTo: inReplyTo ?? 0, headers, error, answers }, now, message.from, message.job));
   }
 
   // send() ends when its envelope has left, unless that has to be sent again.

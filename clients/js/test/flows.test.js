@@ -5,7 +5,7 @@ import { test } from "node:test";
 
 import { ENVELOPE, FLOW, frame, PROGRESS, SETTLES, setFlags } from "../dist/frames.js";
 import { FAILED, RAISED, RELEASED } from "../dist/unsettled.js";
-import { ADDRESS, World } from "./world.js";
+import { ADDRESS, MiB, World } from "./world.js";
 
 const session = new Uint8Array(16).fill(7);
 const WITH_FLOWS = { jobs: true, backlog: true, flows: true };
@@ -34,4 +34,10 @@ test("a discarded message has the fate `raised` if it gets an error answer", () 
   assert.deepEqual(fates.map(([first, count, kind, error]) => [first, count, kind, error?.code]),
     [[5, 1, RELEASED, undefined], [1, 1, FAILED, "link-lost"], [2, 2, RAISED, "link-lost"], [4, 1, FAILED, "link-lost"]]);
   assert.deepEqual(bodiesOf(ENVELOPE, frames).map(({ destination }) => destination), ["printer", "client-5@a", "echo"]);
+});
+
+test("the error that replaces a too large answer names its hairpin", () => {
+  const world = stage(1, { replyTo: "printer" });
+  world.finish(new Uint8Array(17 * MiB));
+  assert.deepEqual(world.envelopes().map((answer) => [answer.error.code, answer["jetway:answers"]]), [["failed", ["flow", 1]]]);
 });

@@ -101,4 +101,16 @@ inline void pack_fields(Call& call, const Headers& headers, const Trace& trace,
     }
 }
 
+// Adds `answers` to the packed fields, if the call has it. The router settles that hairpin with it.
+inline void pack_answer_link(Call& call) {
+    if (call.answers != nullptr) {
+        Bytes link;
+        Packer(link)
+            .text("jetway:answers")
+            .value(Value::Array{call.answers->first, call.answers->second});
+        call.rest.insert(call.rest.begin(), link.begin(), link.end());
+        ++call.fields;
+    }
+}
+
 }  // namespace jetway::detail

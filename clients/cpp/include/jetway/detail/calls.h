@@ -586,6 +586,7 @@ private:
             call.rest.clear();
             call.fields = 0;
             pack_fields(call, {}, std::exchange(call.trace, nullptr), &failure, {});
+            pack_answer_link(call);
             write(output, id, entry, now);
             return;
         }

@@ -113,14 +113,9 @@ public:
         if (asked->place.flow != nullptr && error != nullptr) {
             fail_in_flow(*asked, *error);
         } else if (asked->place.flow != nullptr && !is_nobody(asked->asker)) {
-            Bytes link;  // the router settles the hairpin with its answer
-            Packer(link)
-                .text("jetway:answers")
-                .value(Value::Array{asked->place.flow->name, asked->place.number});
-            call.rest.insert(call.rest.begin(), link.begin(), link.end());
-            ++call.fields;
             call.answers = std::make_shared<const std::pair<std::string, std::uint64_t>>(
                 asked->place.flow->name, asked->place.number);
+            pack_answer_link(call);
         }
         answer(*asked, std::move(call), now);
     }
