@@ -113,3 +113,19 @@ TEST_CASE_FIXTURE(InFlows, "the error that replaces a too large answer names its
     CHECK(error["error"]["code"] == "failed");
     CHECK(error["jetway:answers"] == Value::Array{"flow", 1});
 }
+
+TEST_CASE_FIXTURE(InFlows, "send() fails if its write breaks, and that is the end of its message") {
+    greet();
+    send("whole");
+    written(FrameKind::envelope);
+    send("cut");
+    protocol.written(protocol.output(now).second - 1);
+    protocol.disconnected(JetwayError("link-lost", "broken"), now);
+    CHECK(thrown.value().code == "link-lost");
+    CHECK(thrown.value().may_have_run);
+    greet(1);
+    CHECK(written(FrameKind::envelope).empty());
+    receive(FrameKind::settled, Value::Array{Value::Array{1, 1, 0, nullptr}});
+    CHECK(protocol.calls().unsettled().empty());
+    CHECK(errors.empty());
+}

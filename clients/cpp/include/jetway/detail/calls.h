@@ -151,10 +151,6 @@ public:
             } else if (found != calls_.end() && keeps_ && found->second.is_answer()) {
                 keep(id, found->second);
                 finish(id, {});
-            } else if (found != calls_.end() && found->second.call.is_message &&
-                       unsettled_.is_on()) {
-                keep(id, found->second);  // the next connection shows how much of it has arrived
-                finish(id, {});
             }
         }
         why_closed_ = why.message;
