@@ -129,3 +129,22 @@ TEST_CASE_FIXTURE(InFlows, "send() fails if its write breaks, and that is the en
     CHECK(protocol.calls().unsettled().empty());
     CHECK(errors.empty());
 }
+
+TEST_CASE("a flush writes one PROGRESS over a network, also if it began before the connection") {
+    for (const bool is_network : {true, false}) {
+        for (const bool is_early : {true, false}) {
+            InFlows client(is_network);
+            Calls& calls = client.protocol.calls();
+            client.send(1);
+            if (!is_early) {
+                client.greet();
+                CHECK(client.written(FrameKind::progress).empty());
+            }
+            calls.unsettled().watch(calls.next_id());
+            if (is_early) {
+                client.greet();
+            }
+            CHECK(client.written(FrameKind::progress).size() == (is_network ? 1 : 0));
+        }
+    }
+}

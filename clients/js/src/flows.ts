@@ -58,6 +58,7 @@ export class Flows {
   #begun = 0; // since the last report
   #isWhole = false;
   #isClosing = false;
+  #hasReported = false; // on this connection
   #read = 0;
   #readReported = 0;
   #reportedAt = -Infinity;
@@ -69,6 +70,7 @@ export class Flows {
     this.#ahead = 1;
     this.#begun = this.#read = this.#readReported = 0;
     this.#latest = undefined;
+    this.#hasReported = false;
   }
 
   endConnection(): void {
@@ -149,6 +151,11 @@ export class Flows {
     this.isDue ||= ++this.#read - this.#readReported >= READ_REPORTS_MAX;
   }
 
+  /** Over a network, the router holds back good news until the connection's first PING or PROGRESS. */
+  askForFates(): void {
+    this.isDue ||= this.isOn && !this.#hasReported;
+  }
+
   /** The program closes. Returns false if that was said before. */
   close(): boolean {
     const isNew = !this.#isClosing && this.isOn;
@@ -182,6 +189,7 @@ export class Flows {
     this.#changed = [];
     this.#readReported = this.#read;
     this.isDue = this.#isWhole = false;
+    this.#hasReported = true;
     this.dueAt = Infinity;
     this.#forgetIdle(now);
     return { flows, ahead: this.#ahead, read: this.#read, whole, closing: this.#isClosing };

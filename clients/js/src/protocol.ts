@@ -573,6 +573,9 @@ export class Protocol extends Connection {
     if (this.unsettled.flushes.size > 0) {
       this.#calls.endFlushes(now);
     }
+    if (this.unsettled.flushes.size > 0 && this.settings.network) {
+      this.flows.askForFates();
+    }
     if (!this.reading) {
       this.due(this.#heard + SIGN_OF_LIFE);
     }

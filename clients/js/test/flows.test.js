@@ -41,3 +41,17 @@ test("the error that replaces a too large answer names its hairpin", () => {
   world.finish(new Uint8Array(17 * MiB));
   assert.deepEqual(world.envelopes().map((answer) => [answer.error.code, answer["jetway:answers"]]), [["failed", ["flow", 1]]]);
 });
+
+test("a flush writes one PROGRESS over a network, also if it began before the connection", () => {
+  for (const network of [true, false]) {
+    for (const when of ["never", "before HELLO", "after HELLO"]) {
+      const world = new World({ session, network });
+      const flush = (moment) => moment === when && world.protocol.flushHandled(5000, world.now, () => {});
+      world.call("a", "far", { kind: "send" });
+      flush("before HELLO");
+      const frames = world.greet(ADDRESS, WITH_FLOWS).written();
+      flush("after HELLO");
+      assert.equal(bodiesOf(PROGRESS, [...frames, ...world.written()]).length, network && when !== "never" ? 1 : 0, when);
+    }
+  }
+});

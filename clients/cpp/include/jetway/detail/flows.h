@@ -63,6 +63,7 @@ public:
         ahead_ = 1;
         begun_ = read_ = read_reported_ = 0;
         next_ = {};
+        has_reported_ = false;
     }
     void end_connection() {
         has_let_go_ = has_let_go_ || holds_;
@@ -145,6 +146,8 @@ public:
     }
 
     void on_settled() { is_due_ = is_due_ || ++read_ - read_reported_ >= read_reports_max; }
+    // Over a network, the router holds back good news until the first PING or PROGRESS.
+    void ask_for_fates() { is_due_ = is_due_ || (is_on_ && !has_reported_); }
     // Returns false if that was said before.
     bool close() { return is_on_ && !std::exchange(is_closing_, true); }
 
@@ -173,6 +176,7 @@ public:
         }
         read_reported_ = read_;
         is_due_ = has_news_ = false;
+        has_reported_ = true;
         forget_idle(now);
         return {{"flows", std::move(flows)},
                 {"ahead", ahead_},
@@ -250,6 +254,7 @@ private:
     bool holds_ = false;
     bool has_let_go_ = false;
     bool has_news_ = false;
+    bool has_reported_ = false;  // on this connection
     bool is_whole_ = false;
     bool is_closing_ = false;
 };

@@ -277,6 +277,9 @@ public:
             if (!discards_.empty() && state_ == State::up && !calls_.is_suspended()) {
                 report_discards();
             }
+            if (options_.network && calls_.unsettled().has_flushes()) {
+                flows_.ask_for_fates();
+            }
             if (now >= flows_.due_at()) {
                 write(FrameKind::progress, flows_.report(now));
             }
