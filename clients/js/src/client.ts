@@ -104,6 +104,7 @@ export class BaseClient {
   #transport: Transport | undefined;
   #listener: Listener | undefined; // of the transport
   #writing = false;
+  #stopExitHook: (() => void) | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #timerAt = Infinity;
   #wasClosed = false;
@@ -125,9 +126,13 @@ export class BaseClient {
       open: () => within(undefined, () => this.#open()), // a handler may make the first call
       drop: () => this.#drop(),
       finish: () => this.#transport?.finish(),
-      connected: (address) => this.#tell(() => options.onConnect?.(address)),
+      connected: (address) => {
+        this.#stopExitHook ??= platform.onExit?.(() => this.#reportAtExit());
+        this.#tell(() => options.onConnect?.(address));
+      },
       refused: report,
       closed: () => {
+        this.#stopExitHook?.();
         this.#dialers.forEach((dialer) => dialer.close(new JetwayError("closed", "the client was closed")));
         this.#log.flush();
         this.#ended();
@@ -626,6 +631,14 @@ export class BaseClient {
   #drop(): void {
     this.#transport?.drop();
     this.#listener = this.#transport = undefined;
+  }
+
+  // Without it, the senders of the messages that have just been handled would get `link-lost`.
+  #reportAtExit(): void {
+    const bytes = this.#protocol.last(performance.now());
+    if (bytes !== undefined) {
+      this.#transport?.write(bytes);
+    }
   }
 
   // No timeout may pass for lack of something that has arrived, and is still unread.

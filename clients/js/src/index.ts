@@ -9,6 +9,7 @@ import { performance } from "node:perf_hooks";
 import { connect as connectTls, type ConnectionOptions } from "node:tls";
 
 import { BaseClient, type Options } from "./client.js";
+import { onExit } from "./exit.js";
 import { findRouter, routerFolder } from "./find_router.js";
 import type { ClientOptions, JetwayClient } from "./jetway_client.js";
 import { onSignal } from "./signals.js";
@@ -91,6 +92,10 @@ class Node implements Platform {
 
   onSignal(work: () => void): () => Promise<void> {
     return onSignal(work);
+  }
+
+  onExit(work: () => void): () => void {
+    return onExit(work);
   }
 }
 

@@ -225,6 +225,15 @@ export class Protocol extends Connection {
     return others ?? topics ?? this.#nextOthers(now);
   }
 
+  /** The bytes to write if the process exits without close(). Error answers go with the fates that count on them. */
+  last(now: number): Uint8Array | undefined {
+    if (!this.flows.hasNews || this.phase === "leaving") {
+      return undefined;
+    }
+    this.#report(now);
+    return this.#nextOthers(now);
+  }
+
   #report(now: number): void {
     this.urgent.push(frame(PROGRESS, this.flows.report(now)));
   }

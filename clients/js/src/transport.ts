@@ -1,6 +1,6 @@
 /** A connection to the router, of any kind. */
 export interface Transport {
-  /** Writes whole frames, and then says written(). Nothing else may be written before. */
+  /** Writes whole frames, and then says written(). Nothing else may be written before, except at the exit. */
   write(bytes: Uint8Array): void;
   /** Says whether to read. Not every transport can pause. */
   read(wanted: boolean): void;
@@ -38,4 +38,6 @@ export interface Platform {
   busyTime(): number;
   /** Calls this at each signal that asks the process to end. Returns how to stop that. */
   onSignal(work: () => void): () => void | Promise<void>;
+  /** Calls this when the process exits. Returns how to stop that. */
+  onExit?(work: () => void): () => void;
 }

@@ -5,6 +5,7 @@ import { test } from "node:test";
 
 import { ENVELOPE, FLOW, frame, PROGRESS, SETTLES, setFlags } from "../dist/frames.js";
 import { FAILED, RAISED, RELEASED } from "../dist/unsettled.js";
+import { Program, Router } from "./mesh.js";
 import { ADDRESS, MiB, World } from "./world.js";
 
 const session = new Uint8Array(16).fill(7);
@@ -54,4 +55,31 @@ test("a flush writes one PROGRESS over a network, also if it began before the co
       assert.equal(bodiesOf(PROGRESS, [...frames, ...world.written()]).length, network && when !== "never" ? 1 : 0, when);
     }
   }
+});
+
+test("a receiver that exits without close() reports its finished messages", async (test) => {
+  const router = await Router.start(test, ["tcp", "ws"]);
+  const source = `import { Client } from ${JSON.stringify(new URL("../dist/index.js", import.meta.url))};
+    await new Client().serve(process.env.SERVICE, ({ data }) => data === 19 && queueMicrotask(() => process.exit()));
+    console.log("ready");`;
+  for (const [name, address] of Object.entries({ unix: router.socket, ...router.addresses })) {
+    const program = new Program(test, ["--input-type=module", "--eval", source], { JETWAY_SOCKET: address, SERVICE: `rows-${name}` });
+    await program.said("ready");
+    const sender = router.client();
+    await sender.sendMany(`rows-${name}`, Array.from({ length: 20 }, (_, row) => row));
+    await assert.doesNotReject(sender.flush({ handled: true }), name);
+    assert.deepEqual(await program.ended, [0, null]);
+  }
+});
+
+test("all clients share one exit listener, which goes with the last of them", async (test) => {
+  const before = process.listenerCount("exit");
+  const router = await Router.start(test);
+  const clients = [router.client(), router.client()];
+  await Promise.all(clients.map((client) => client.request("echo")));
+  for (const client of clients) {
+    assert.equal(process.listenerCount("exit"), before + 1);
+    await client.close();
+  }
+  assert.equal(process.listenerCount("exit"), before);
 });
