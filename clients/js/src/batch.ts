@@ -32,6 +32,16 @@ export function packBatch(destination: string, headers: Packed | undefined, item
   return { bytes, sizes };
 }
 
+const endsByBatch = new WeakMap<Batch, number[]>();
+
+/** The frame of one envelope. */
+export function frameOf(batch: Batch, index: number): Uint8Array {
+  let end = 0;
+  const ends = endsByBatch.get(batch) ?? batch.sizes.map((size) => (end += size));
+  endsByBatch.set(batch, ends);
+  return batch.bytes.subarray(ends[index - 1] ?? 0, ends[index]);
+}
+
 /** The last `count` envelopes of a batch. `count` is at least 1. */
 export function lastOf(batch: Batch, count: number): Batch {
   const sizes = batch.sizes.slice(-count);

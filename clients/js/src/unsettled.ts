@@ -1,5 +1,6 @@
 // The messages that the router has taken, until it says what has become of them (docs/protocol.md, "Flows").
 
+import { frameOf } from "./batch.js";
 import { type Envelope, errorIn, readEnvelope } from "./envelope.js";
 import { JetwayError, withEnvelopes } from "./error.js";
 import { ENVELOPE } from "./frames.js";
@@ -194,8 +195,7 @@ export class Unsettled {
 /** A message that this client has sent, or one of its batch. */
 export function envelopeOf(message: Message, index: number): Envelope<unknown> {
   const { batch } = message.fields;
-  const begin = batch?.sizes.slice(0, index).reduce((sum, size) => sum + size, 0) ?? 0;
-  const bytes = batch?.bytes.subarray(begin, begin + (batch.sizes[index] ?? 0)) ?? pack(message, "", 0);
+  const bytes = batch === undefined ? pack(message, "", 0) : frameOf(batch, index);
   const { envelope, data } = readEnvelope({ kind: ENVELOPE, flags: 0, hops: 0, body: bytes.subarray(HEADER) });
   try {
     return { ...envelope, data: decode(data) };

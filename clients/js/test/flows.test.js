@@ -3,8 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { packBatch } from "../dist/batch.js";
 import { ENVELOPE, FLOW, frame, PROGRESS, SETTLES, setFlags } from "../dist/frames.js";
-import { FAILED, RAISED, RELEASED } from "../dist/unsettled.js";
+import { envelopeOf, FAILED, RAISED, RELEASED } from "../dist/unsettled.js";
 import { Program, Router } from "./mesh.js";
 import { ADDRESS, MiB, World } from "./world.js";
 
@@ -82,4 +83,19 @@ test("all clients share one exit listener, which goes with the last of them", as
     await client.close();
   }
   assert.equal(process.listenerCount("exit"), before);
+});
+
+test("the messages of a failed batch are unpacked in linear time", () => {
+  const items = Array.from({ length: 1000 }, (_, number) => number);
+  const { bytes, sizes } = packBatch("far", undefined, items);
+  let reads = 0;
+  const counted = new Proxy(sizes, {
+    get(target, key) {
+      ++reads;
+      return target[key];
+    },
+  });
+  const message = { fields: { batch: { bytes, sizes: counted } } };
+  assert.deepEqual(items.map((index) => envelopeOf(message, index).data), items);
+  assert(reads < 10 * items.length, `${reads} reads`);
 });
