@@ -65,7 +65,9 @@ export class Unsettled {
   /** The message must have its ordinal. */
   add(message: Message, bytes: number): void {
     if (!this.isOn) {
-      this.note(message, new JetwayError("unsupported", "this machine's router is too old to say whether messages are handled"));
+      if (this.#unheard === undefined || this.flushes.size > 0) { // a stack trace takes long
+        this.note(message, new JetwayError("unsupported", "this machine's router is too old to say whether messages are handled"));
+      }
       return;
     }
     const count = message.fields.batch?.sizes.length ?? 1;

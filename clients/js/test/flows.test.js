@@ -99,3 +99,19 @@ test("the messages of a failed batch are unpacked in linear time", () => {
   assert.deepEqual(items.map((index) => envelopeOf(message, index).data), items);
   assert(reads < 10 * items.length, `${reads} reads`);
 });
+
+test("with an older router, the messages before a flush make one error for it", (test) => {
+  const world = new World({ session });
+  const { mock } = test.mock.method(world.protocol.unsettled, "note");
+  world.call("connects", "far");
+  world.greet(ADDRESS, { jobs: true });
+  const thrown = [];
+  for (let round = 0; round < 2; ++round) {
+    for (const name of ["a", "b", "c"]) {
+      world.call(name, "far", { kind: "send" });
+    }
+    world.envelopes();
+    world.protocol.flushHandled(5000, world.now, (error) => thrown.push(error?.code));
+  }
+  assert.deepEqual([thrown, mock.callCount()], [["unsupported", "unsupported"], 2]);
+});

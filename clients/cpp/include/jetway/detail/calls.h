@@ -428,7 +428,7 @@ private:
         if (kept.is_message && unsettled_.is_on()) {
             return unsettled_.add({entry.number, id, std::move(kept)});
         }
-        if (kept.is_message) {
+        if (kept.is_message && unsettled_.wants_note()) {
             unsettled_.note(id, JetwayError("unsupported",
                                             "this machine's router is too old to say whether "
                                             "messages are handled"));

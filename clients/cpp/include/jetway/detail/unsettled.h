@@ -111,6 +111,8 @@ public:
         const Kept kept{id, call, call.envelopes(), call.envelopes(), {}, true};
         fail(kept, 0, kept.count, why, true);
     }
+    // False if note() would change nothing.
+    bool wants_note() const { return !unheard_ || has_flushes(); }
     // A message has failed after its send() has returned.
     void note(std::uint64_t id, const JetwayError& error) {
         bool is_heard = false;
@@ -199,7 +201,7 @@ private:
                     Packer(body).map(1 + call.fields).text("destination").text(call.destination);
                     body.insert(body.end(), call.rest.begin(), call.rest.end());
                 }
-                if (std::exchange(is_first, false) && (!unheard_ || has_flushes())) {
+                if (std::exchange(is_first, false) && wants_note()) {
                     JetwayError first = error;
                     set_envelope(first, sent_envelope(body));
                     note(kept.id, first);
