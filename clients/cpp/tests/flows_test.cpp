@@ -148,3 +148,20 @@ TEST_CASE("a flush writes one PROGRESS over a network, also if it began before t
         }
     }
 }
+
+TEST_CASE_FIXTURE(InFlows, "close() reports an unsettled message only if the router is away") {
+    greet();
+    send("open");
+    written(FrameKind::envelope);
+    SUBCASE("connected") {
+        protocol.end();
+        CHECK(errors.empty());
+    }
+    SUBCASE("away") {
+        protocol.disconnected(JetwayError("link-lost", "broken"), now);
+        protocol.end();
+        REQUIRE(errors.size() == 1);
+        CHECK(errors[0].code == "link-lost");
+        CHECK(errors[0].envelopes().at(0).data == "open");
+    }
+}

@@ -660,6 +660,9 @@ export class Protocol extends Connection {
     this.#calls.failAll(ended());
     this.#services.failUnattached(ended());
     this.#calls.messages.forEach((message) => this.#calls.giveUp(message, "the client was closed"));
+    if (this.address === "") {
+      this.unsettled.failAll("the client was closed while its router was away");
+    }
   }
 
   #reportDiscards(): void {

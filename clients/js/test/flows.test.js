@@ -115,3 +115,19 @@ test("with an older router, the messages before a flush make one error for it", 
   }
   assert.deepEqual([thrown, mock.callCount()], [["unsupported", "unsupported"], 2]);
 });
+
+test("close() reports an unsettled message once if the router is away", () => {
+  for (const isAway of [true, false]) {
+    const world = new World({ session });
+    world.call("a", "far", { kind: "send" });
+    world.greet(ADDRESS, WITH_FLOWS).envelopes();
+    if (isAway) {
+      world.protocol.lost("it closed the connection", world.now);
+    }
+    world.protocol.close(8000, world.now);
+    world.envelopes();
+    world.pass(60_000);
+    assert.equal(world.did.at(-1), "closed");
+    assert.deepEqual(world.did.filter(([what]) => what === "refused"), isAway ? [["refused", "link-lost"]] : []);
+  }
+});

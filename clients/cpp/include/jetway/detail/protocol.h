@@ -183,6 +183,9 @@ public:
         state_ = State::ended;
         address_.clear();
         calls_.end();
+        if (!greeted) {
+            calls_.unsettled().fail_all("the client was closed while its router was away");
+        }
         topics_.end(control_);
         pass_failures_on();
         if (flows_.is_on() && flows_.has_news()) {
