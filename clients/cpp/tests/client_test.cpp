@@ -211,3 +211,20 @@ TEST_CASE("wrong use is told at once") {
     CHECK(code_of([&] { client.serve("one", [](const Envelope&) {}); }) == "usage");
     CHECK(code_of([&] { client.serve("two", [](const Envelope&) {}, {0}); }) == "usage");
 }
+
+TEST_CASE("a failed message is logged once, and before run() or close() calls on_error") {
+    const Router router(true);
+    int lines = 0;
+    int errors = 0;
+    jetway::Options options;
+    options.log = [&](int, std::string_view text) {
+        lines += text.find("refused: overloaded") == 0 ? 1 : 0;
+    };
+    options.on_error = [&](const JetwayError&) { ++errors; };
+    Client client(router.path(), options);
+    client.send("far");
+    CHECK(code_of([&] { client.request("nobody", {}, patience); }) == "no-route");
+    CHECK((lines == 1 && errors == 0));
+    client.close();
+    CHECK((lines == 1 && errors == 1));
+}

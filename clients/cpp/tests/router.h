@@ -1,4 +1,5 @@
 // A small router inside the test process. It brings envelopes to attached names and to `client-…` addresses.
+// With `has_flows`, it refuses all messages in SETTLED.
 // Each subscription gets all published messages, whatever its filter and credit.
 #pragma once
 
@@ -16,8 +17,9 @@
 
 class Router {
 public:
-    Router()
-        : path_("/tmp/jetway-test-" + std::to_string(::getpid()) + "-" + std::to_string(next_++) +
+    explicit Router(bool has_flows = false)
+        : has_flows_(has_flows),
+          path_("/tmp/jetway-test-" + std::to_string(::getpid()) + "-" + std::to_string(next_++) +
                 ".sock") {
         listener_ = jetway::detail::Descriptor(::socket(AF_UNIX, SOCK_STREAM, 0));
         listener_.prepare();
@@ -46,6 +48,7 @@ private:
     struct Connection {
         jetway::detail::Descriptor socket;
         std::string address;
+        int envelopes = 0;
         std::set<std::string> names;
         std::vector<Value> subscriptions;
         jetway::detail::FrameReader reader;
@@ -115,6 +118,8 @@ private:
                 const Value hello = Value::Map{{"address", from.address},
                                                {"topics", true},
                                                {"backlog", true},
+                                               {"jobs", has_flows_},
+                                               {"flows", has_flows_},
                                                {"limits", Value::Map{{"maxFrame", 16 << 20}}}};
                 write(from, FrameKind::hello, jetway::detail::pack(hello));
             } else if (frame.kind == FrameKind::ping) {
@@ -126,7 +131,9 @@ private:
             } else if (frame.kind == FrameKind::topic) {
                 on_topic(from, body);
             } else if (frame.kind == FrameKind::envelope) {
-                deliver(from, body.map());
+                ++from.envelopes;
+                (frame.flags & jetway::detail::settles_flag) != 0 ? refuse_message(from)
+                                                                  : deliver(from, body.map());
             }
         }
         return true;
@@ -152,6 +159,11 @@ private:
         }
     }
 
+    static void refuse_message(const Connection& from) {
+        const Value fate = Value::Array{from.envelopes, 1, 3, Value::Map{{"code", "overloaded"}}};
+        write(from, FrameKind::settled, jetway::detail::pack(Value::Array(1, fate)));
+    }
+
     void deliver(const Connection& from, Value::Map envelope) {
         if (Value(envelope)["source"].is_nil()) {
             envelope.emplace(envelope.begin(), "source", from.address);
@@ -173,6 +185,7 @@ private:
 
     inline static std::atomic<int> next_{1};
 
+    const bool has_flows_;
     const std::string path_;
     jetway::detail::Descriptor listener_;
     jetway::detail::Signal waker_;

@@ -45,6 +45,8 @@ public:
           wire_(mutex_, protocol_, std::move(router),
                 {[this](Time now) { return turn(now); }, [this] { return services_.reads(); },
                  [this] { end(); }}) {
+        protocol_.failures().listen(
+            [this](const JetwayError& error) { log(4, std::string("refused: ") + error.what()); });
         wire_.start();
     }
 
@@ -626,7 +628,7 @@ private:
     void failed() {
         Failures& failures = protocol_.failures();
         while (!options_.on_error && !failures.empty()) {
-            log(4, std::string("refused: ") + failures.take().what());
+            failures.take();
         }
         if (options_.on_error && !std::exchange(is_telling_failures_, true)) {
             add_due([this] { tell_failure(); });
@@ -636,7 +638,6 @@ private:
     void tell_failure() {
         std::unique_lock<std::mutex> lock(mutex_);
         const JetwayError error = protocol_.failures().take();
-        log(4, std::string("refused: ") + error.what());
         is_telling_failures_ = !protocol_.failures().empty();
         if (is_telling_failures_) {
             due_.emplace_front([this] { tell_failure(); });

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <deque>
+#include <functional>
 #include <memory>
 #include <utility>
 #include <vector>
@@ -31,7 +32,15 @@ class Failures {
 public:
     bool empty() const { return groups_.empty(); }
 
+    // `listener` hears of each message at once.
+    void listen(std::function<void(const JetwayError&)> listener) {
+        listener_ = std::move(listener);
+    }
+
     void add(const JetwayError& error, Bytes body) {
+        if (listener_) {
+            listener_(error);
+        }
         const auto is_alike = [&](const JetwayError& other) {
             return other.code == error.code && other.message == error.message &&
                    other.at == error.at && other.may_have_run == error.may_have_run;
@@ -76,6 +85,7 @@ private:
         std::size_t unnamed = 0;
     };
 
+    std::function<void(const JetwayError&)> listener_;
     std::deque<Group> groups_;
     std::size_t bytes_ = 0;
 };
