@@ -86,6 +86,10 @@ class Programs(TestCase):
         compiler = (os.environ.get("CXX", "c++"), "-std=c++17", "-fsyntax-only")
         self.output(*compiler, "-I", ROOT / "clients/cpp/include", HERE / "9d716e69/client_topics.cpp")
 
+    def test_cpp_expressions_of_9d716e69_compile(self):
+        compiler = (os.environ.get("CXX", "c++"), "-std=c++20", "-fsyntax-only", "-DJETWAY_COMPILED_LIB")
+        self.output(*compiler, "-I", ROOT / "clients/cpp/include", HERE / "9d716e69/client_expressions.cpp")
+
     def test_the_cpp_program_with_a_router_inside_of_df4afa6(self):
         file = self.world.write("inside.yml", "machines: {inside: {}}\n")
         self.assertRegex(

@@ -22,8 +22,16 @@ namespace jetway {
 
 using Bytes = std::vector<std::uint8_t>;
 
+class Value;
+
 namespace detail {
 struct Field;
+
+// The conversion makes the library's operator<< a worse match than any that takes a Value.
+struct Printed {
+    Printed(const Value& given) : value(&given) {}
+    const Value* value;
+};
 }  // namespace detail
 
 // Anything that an envelope can carry: nil, a bool, a number, text, bytes, an array, a map,
@@ -119,8 +127,8 @@ public:
     // Writes text as it is, and anything else like JSON. A program's own operator<< takes precedence.
     template <class Traits>
     friend std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& to,
-                                                        const Value& value) {
-        value.print(to, false);
+                                                        detail::Printed printed) {
+        printed.value->print(to, false);
         return to;
     }
 
