@@ -138,11 +138,13 @@ public:
         const std::string& filter, const detail::Subscribing& subscribing = {},
         std::function<void(const detail::TopicMessage&)> callback = {});
 
-    // The same with the default options.
+    #ifdef JETWAY_NEW_OVERLOADS
+    // The same with the default options. It needs `jetway/jetway.h` as the first header of this library.
     template <class Function, class = detail::IfTopicCallback<Function>>
     [[nodiscard]] detail::Subscription subscribe(const std::string& filter, Function callback) {
         return subscribe(filter, {}, std::move(callback));
     }
+    #endif
 
     // Calls handlers and callbacks until close(), SIGTERM or SIGINT. After a signal it finishes what has come,
     // until a second signal or Options::shutdown_timeout. Signals that the program handles itself are left to it.

@@ -10,7 +10,6 @@
 
 namespace jetway::detail {
 
-// Keeps `subscribe(filter, {})` from being taken for a call with a callback.
 // The users of one subscription share this. The engine's mutex protects it.
 struct SubscriptionState {
     std::uint32_t id = 0;
