@@ -344,6 +344,9 @@ export class Protocol extends Connection {
     if (now >= this.phaseEnds) {
       this.#endPhase(now);
     }
+    if (this.phase === "closed") {
+      return;
+    }
     this.due(this.phaseEnds);
     this.#keepAlive(now);
     this.topics.tick(now);
