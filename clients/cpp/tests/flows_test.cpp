@@ -13,11 +13,10 @@ namespace {
 // A client without a socket, which serves `stage`. The test plays a router that has flows.
 struct InFlows {
     explicit InFlows(bool is_network = false)
-        : protocol({{}, is_network},
-                   {[](const std::string&) {},
-                    [this](Incoming one) { services.put(std::move(one), now); },
-                    [this](const JetwayError& error) { errors.push_back(error); },
-                    [](int, const std::string&) {}}) {
+        : protocol({{}, is_network}, {[](const std::string&) {},
+                                      [this](Incoming one) { services.put(std::move(one), now); },
+                                      [this](const JetwayError& error) { errors.push_back(error); },
+                                      [](int, const std::string&) {}}) {
         services.inbox().add("stage", {}, 3, Runner::main, {});
     }
 
@@ -125,7 +124,7 @@ TEST_CASE_FIXTURE(InFlows, "send() fails if its write breaks, and that is the en
     CHECK(thrown.value().may_have_run);
     greet(1);
     CHECK(written(FrameKind::envelope).empty());
-    receive(FrameKind::settled, Value::Array{Value::Array{1, 1, 0, nullptr}});
+    receive(FrameKind::settled, Value::Array(1, Value::Array{1, 1, 0, nullptr}));
     CHECK(protocol.calls().unsettled().empty());
     CHECK(errors.empty());
 }
