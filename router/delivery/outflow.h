@@ -30,8 +30,8 @@ struct Outflow {
 
     FlowNumber resend_from = 0;  // 0 unless it repeats its messages
     base::Instant resend_at{};
-    FlowNumber gap_at = 0;        // the message that was missing last
-    unsigned vain_resends = 0;    // of that one
+    FlowNumber gap_at = 0;      // the message that was missing last
+    unsigned vain_resends = 0;  // of that one
     ProbeTimer probes{};
 
     base::Instant used_at{};

@@ -113,7 +113,7 @@ void FeedInlet::on_message(const Record& record) {
             return stream_.close(why);
         }
         if (!message) {
-            message = std::make_shared<Message>(context_.memory, flow.origin, record.stamp,
+            message = base::make_local<Message>(context_.memory, flow.origin, record.stamp,
                                                 record.topic, record.data);
         }
         flow.on_message(message, target.missed);

@@ -17,7 +17,7 @@ public:
     virtual void on_horizon(std::uint64_t serial) = 0;
     virtual void on_want_ended(const base::Error& why) = 0;
 
-    std::shared_ptr<const Origin> origin;
+    base::LocalPtr<const Origin> origin;
 };
 
 class FeedInlets;

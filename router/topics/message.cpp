@@ -44,7 +44,7 @@ std::size_t fair_level(const auto& holders, const auto& bytes_of, std::size_t li
 
 }  // namespace
 
-Message::Message(Memory& memory, std::shared_ptr<const Origin> from, const Stamp& numbers,
+Message::Message(Memory& memory, base::LocalPtr<const Origin> from, const Stamp& numbers,
                  std::string_view topic, std::optional<base::ByteView> data)
     : origin(std::move(from)),
       stamp(numbers),

@@ -12,6 +12,7 @@
 #include <unordered_map>
 
 #include "base/bytes.h"
+#include "base/local_ptr.h"
 #include "base/time.h"
 
 namespace jetway::router::topics {
@@ -56,7 +57,7 @@ public:
     };
 
     // Without `data`, the value is gone.
-    Message(Memory& memory, std::shared_ptr<const Origin> from, const Stamp& numbers,
+    Message(Memory& memory, base::LocalPtr<const Origin> from, const Stamp& numbers,
             std::string_view topic, std::optional<base::ByteView> data);
     Message(const Message&) = delete;
     Message& operator=(const Message&) = delete;
@@ -70,8 +71,8 @@ public:
     // So many bytes count for limits.queue.
     std::size_t size() const { return bytes_.size() + 64; }
     // Lets a connection or a stream send data() without a copy.
-    static std::shared_ptr<base::Bytes> owner(const std::shared_ptr<Message>& message) {
-        return {message, &message->bytes_};
+    static std::shared_ptr<base::Bytes> owner(const base::LocalPtr<Message>& message) {
+        return {std::make_shared<base::LocalPtr<Message>>(message), &message->bytes_};
     }
 
     // Hints for the processor's cache. The second one reads the fields.
@@ -91,7 +92,7 @@ public:
     // Holders must let go of an evicted message.
     bool is_evicted() const { return memory_ == nullptr; }
 
-    std::shared_ptr<const Origin> origin;
+    base::LocalPtr<const Origin> origin;
     Stamp stamp;
     bool is_repeat = false;  // a restored value, which counts as no new message
     bool is_watched = true;  // Publications corrects it for its own values before an eviction
@@ -111,7 +112,7 @@ private:
     bool is_last_;
 };
 
-using MessagePtr = std::shared_ptr<Message>;
+using MessagePtr = base::LocalPtr<Message>;
 
 // A message can be larger than limits.queue, and must not be lost to the small one after it.
 inline std::size_t widened_for(std::size_t largest_message, std::size_t bytes_max) {
@@ -142,7 +143,7 @@ private:
     Owner& owner_of(const Message& message);
 
     std::map<std::string, Owner> owners_;
-    std::shared_ptr<const Origin> recent_origin_;
+    base::LocalPtr<const Origin> recent_origin_;
     Owner* recent_owner_ = nullptr;
     std::size_t total_ = 0;
     std::size_t limit_ = 0;

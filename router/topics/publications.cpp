@@ -132,7 +132,7 @@ Publications::Publisher& Publications::publisher_of(const Connection& client, bo
         on_client_ended(former->first);
     }
     publisher.number = ++publisher_count_;
-    publisher.origin = std::make_shared<const Origin>(
+    publisher.origin = base::make_local<const Origin>(
         Origin{context_.options.machine, context_.options.incarnation, client.owner});
     publisher.key = key;
     publisher.numbers = PublisherNumbers(sessions_.open(key), is_known);
@@ -253,7 +253,7 @@ base::Result<void> Publications::add(Name& name, Publisher& publisher, std::stri
         publisher.numbers.extend_loss(serial_);
     }
     const auto message =
-        std::make_shared<Message>(context_.memory, publisher.origin, stamp, topic, data);
+        base::make_local<Message>(context_.memory, publisher.origin, stamp, topic, data);
     message->is_repeat = is_restored;
     name.store->values.set(known, message, goes_on ? base::Instant::min() : context_.now);
     if (!is_restored) {
@@ -309,7 +309,7 @@ void Publications::end_values(Name& name, const std::vector<MessagePtr>& values)
         Stamp stamp = value->stamp;
         name.store->ended_serial = std::max(name.store->ended_serial, stamp.serial);
         stamp.serial = ++serial_;
-        const auto gone = std::make_shared<Message>(context_.memory, value->origin, stamp,
+        const auto gone = base::make_local<Message>(context_.memory, value->origin, stamp,
                                                     value->topic(), std::nullopt);
         for_each_match(name, value->topic(), [&](Flow& flow) { flow.deliver_gone(gone, value); });
     }

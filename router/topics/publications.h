@@ -48,7 +48,7 @@ private:
     };
     struct Publisher {
         std::uint64_t number = 0;
-        std::shared_ptr<const Origin> origin;
+        base::LocalPtr<const Origin> origin;
         std::map<std::string, Name*, std::less<>> names;
         PublisherSessions::Key key;
         PublisherNumbers numbers;

@@ -120,7 +120,7 @@ void RemoteFlow::follow_incarnation(const envelope::Catalog& catalog) {
         left_at_.resize(std::min(left_at_.size(), left_incarnations_max));
     }
     incarnation = present;
-    origin = std::make_shared<const Origin>(Origin{interest.source, present, interest.source});
+    origin = base::make_local<const Origin>(Origin{interest.source, present, interest.source});
     store->log.trim(0, base::never);
     store->log.lost_serial = highest_serial_ = horizon = 0;
     store->log.lost_at = began_at_;
@@ -309,7 +309,7 @@ void RemoteFlow::expire_values(bool has_route) {
 
 void RemoteFlow::end_values(const std::function<bool(const Values::Value&)>& has_ended) {
     for (const MessagePtr& value : store->values.take_if(has_ended)) {
-        deliver_gone(std::make_shared<Message>(context_.memory, value->origin, value->stamp,
+        deliver_gone(base::make_local<Message>(context_.memory, value->origin, value->stamp,
                                                value->topic(), std::nullopt),
                      value);
     }

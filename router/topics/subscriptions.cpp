@@ -205,14 +205,14 @@ private:
                 continue;
             }
             const auto origin =
-                std::make_shared<const Origin>(Origin{shown.first, 0, holder_.owner});
+                base::make_local<const Origin>(Origin{shown.first, 0, holder_.owner});
             const ReaderId id = reader != nullptr ? reader->id : ++reader_count_;
             for (const std::string& topic : shown.second) {
                 const Values::Value* value =
                     reader != nullptr ? reader->flow->store->values.find(topic) : nullptr;
                 if (is_latest_ && (value == nullptr || value->message->origin->incarnation !=
                                                            reader->flow->incarnation)) {
-                    queue.push(std::make_shared<Message>(context_.memory, origin, Stamp{}, topic,
+                    queue.push(base::make_local<Message>(context_.memory, origin, Stamp{}, topic,
                                                          std::nullopt),
                                id, 0);
                 }

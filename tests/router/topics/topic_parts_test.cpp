@@ -15,13 +15,13 @@ using std::chrono::seconds;
 
 struct Source {
     MessagePtr message(std::string_view topic, std::size_t bytes, std::uint64_t publisher = 1) {
-        return std::make_shared<Message>(memory, origin,
+        return base::make_local<Message>(memory, origin,
                                          Stamp{.serial = ++serial, .publisher = publisher}, topic,
                                          base::Bytes(bytes));
     }
 
     Memory memory;
-    std::shared_ptr<const Origin> origin = std::make_shared<Origin>(Origin{"a", 1, "a"});
+    base::LocalPtr<const Origin> origin = base::make_local<Origin>(Origin{"a", 1, "a"});
     std::uint64_t serial = 0;
 };
 
