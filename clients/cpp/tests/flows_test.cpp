@@ -79,10 +79,11 @@ struct InFlows {
 
 }  // namespace
 
-TEST_CASE_FIXTURE(InFlows, "a discarded message has the fate `raised` if it gets an error answer") {
+TEST_CASE_FIXTURE(InFlows,
+                  "a discarded message has the fate `raised` if its sender gets an error answer") {
     greet();
     receive_message("client-9");
-    receive_message("client-9", "printer");
+    receive_message("client-9", "client-5@a");
     for (const char* reply_to : {"echo", "printer"}) {
         receive_message("stage", reply_to);
         services.inbox().take(Runner::main);
@@ -98,7 +99,7 @@ TEST_CASE_FIXTURE(InFlows, "a discarded message has the fate `raised` if it gets
     CHECK((fates == decltype(fates){{1, {FateKind::failed, "no-instance"}},
                                     {2, {FateKind::raised, "no-instance"}},
                                     {3, {FateKind::failed, "link-lost"}},
-                                    {4, {FateKind::raised, "link-lost"}},
+                                    {4, {FateKind::failed, "link-lost"}},
                                     {5, {FateKind::released, {}}}}));
 }
 

@@ -293,7 +293,8 @@ export class Services {
       this.#endInFlow(arrived, now, RELEASED); // another instance gets it
       return;
     }
-    const kind = isOneWay(arrived) ? FAILED : RAISED; // an error answer has its own receiver
+    const getsAnswer = !isOneWay(arrived) && (envelope.replyTo || envelope.source) === envelope.source;
+    const kind = getsAnswer ? RAISED : FAILED; // the sender hears of it once
     this.#endInFlow(arrived, now, kind, { code: error.begun ? "link-lost" : error.code, message: error.message, notRun: !error.begun });
     if (arrivedAt === undefined && isOneWay(arrived)) {
       this.#connection.host.warn("discarded", `discarded a message from ${envelope.source} to ${service}: ${error.code}: ${error.message}`);

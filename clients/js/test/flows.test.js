@@ -27,14 +27,14 @@ function stage(concurrency, ...messages) {
   return world;
 }
 
-test("a discarded message has the fate `raised` if it gets an error answer", () => {
+test("a discarded message has the fate `raised` if its sender gets an error answer", () => {
   const world = stage(4, {}, { replyTo: "printer" }, { id: 7 }, { replyTo: "echo" }, { replyTo: "printer" });
   world.protocol.close(0, world.now);
   world.pass(10);
   const frames = world.written();
   const fates = bodiesOf(PROGRESS, frames).flatMap(({ flows }) => flows[0][4]);
   assert.deepEqual(fates.map(([first, count, kind, error]) => [first, count, kind, error?.code]),
-    [[5, 1, RELEASED, undefined], [1, 1, FAILED, "link-lost"], [2, 2, RAISED, "link-lost"], [4, 1, FAILED, "link-lost"]]);
+    [[5, 1, RELEASED, undefined], [1, 2, FAILED, "link-lost"], [3, 1, RAISED, "link-lost"], [4, 1, FAILED, "link-lost"]]);
   assert.deepEqual(bodiesOf(ENVELOPE, frames).map(({ destination }) => destination), ["printer", "client-5@a", "echo"]);
 });
 

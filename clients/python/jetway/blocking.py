@@ -7,6 +7,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import functools
 import os
 import ssl
@@ -30,6 +31,8 @@ from .shutdown import CLOSE_TIMEOUT, Latch, run_on_thread
 from .signals import Listener
 
 __all__ = ["Client", "Envelope", "JetwayError", "Reply"]
+
+LAST_REPORT_TIMEOUT = 0.5  # seconds that an exit without close() waits for the socket
 
 Message = subscriber.Message
 Subscription = pubsub.BlockingSubscription
@@ -80,6 +83,7 @@ class Client:
         `weight` is its share under the policy `weighted`. Splits and rules choose it by `version` and `capabilities`.
         With `tracebacks`, the caller of a handler that raises gets this host's name and the end of the traceback.
         """
+        _flush_at_exit_of(os.getpid())
         self._call(lambda engine, waiter: engine.serve(name, handler, concurrency, weight, version, capabilities,
                                                        timeout, waiter, tracebacks=tracebacks))
 
@@ -392,11 +396,19 @@ class Client:
             self._refuse_calls()
 
 
+def _report_progress(engine: Engine, waiter: Any) -> Call:
+    engine.core.report_progress()
+    return engine.core.wait_for_router(time.monotonic() + LAST_REPORT_TIMEOUT, waiter)
+
+
 @functools.cache  # once for each process
 def _flush_at_exit_of(process: int) -> None:
     def flush_all() -> None:
         for client in list(_asyncio.clients) if os.getpid() == process else ():
             engine = client._client._engine if isinstance(client, Client) else None
+            if engine is not None and engine.core.address and engine.core.services:
+                with contextlib.suppress(JetwayError):
+                    client._call(_report_progress)
             try:
                 if engine is not None and engine.core.topics.needs_flush:
                     Client.flush(client)

@@ -5,27 +5,25 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import contextvars
-import copy
 import inspect
 import logging
 import os
 import queue
-import select
 import socket
 import ssl
 import threading
 import time
 import traceback
 import weakref
-from collections import deque
 from types import AsyncGeneratorType, GeneratorType
-from typing import Any, Awaitable, Callable, Deque, Dict, List, NamedTuple, Optional, Sequence, Set, Tuple, Union, cast
+from typing import Any, Awaitable, Callable, Dict, List, NamedTuple, Optional, Sequence, Set, Tuple, Union, cast
 
 from . import forks, trace
+from .callbacks import Callbacks
 from .channel import Channel
 from .defaults import own_values
 from .find_router import Address, local_router, tls_of_environment
-from .lease import Lease
+from .lending import CHECK_INTERVAL, Lending
 from .messages import LONG_SIZE, cancellation_of, error_fields, explain, trace_of
 from .protocol import (Call, Cancelled, Connected, Envelope, Failed, GiveUp, HangUp, JetwayError, Job, Note, Problem,
                        Protocol)
@@ -33,7 +31,6 @@ from .records import OF_TOPICS, Service, is_one_way
 from .runs import FOLLOWERS_MAX, Run, SharedTask
 from .subscriber import Message, Subscriber
 from .tasks import start_task, with_timeout
-from .unsettled import Failures
 
 logger = logging.getLogger("jetway")
 
@@ -42,12 +39,7 @@ BEAT = 0.5              # seconds between two looks whether the loop still turns
 BLOCKED = 1.0           # seconds without a turn that are logged
 TIMER_SLACK = 0.002     # seconds that a timer can be early: uvloop rounds its clock and its delays
 MOST_WRITES = 64        # without a turn of the loop: a task that only sends must not keep the client from reading
-MOST_CALLBACKS = 1000   # that wait for on_connect or on_error
-LAST_CALLBACKS = 1.0    # seconds that on_error has for what is lost at the end
 MOST_LAST_READS = 256   # from a connection that has broken
-CHECK_INTERVAL = 0.01   # a lease that was not used for so many seconds ends
-USES_MIN = 8            # after a lease with fewer uses, the next one waits for twice as many chances
-BACKOFF_MAX = 64        # the most chances that a lease waits for
 LEVELS = {"info": logging.INFO, "warning": logging.WARNING, "error": logging.ERROR}
 
 
@@ -84,9 +76,7 @@ class Engine:
         self.core.is_needed = lambda: bool(self._in_callback)
         self._latest: Optional[Service] = None  # whose handler began last
         self._beat: Optional[asyncio.TimerHandle] = None  # while handlers work: finds out whether the loop does, too
-        self._callbacks: Deque[List[Any]] = deque()  # a function, its argument, and how often to call it
-        self._failures = Failures()     # while it has any, it is an argument in `_callbacks`
-        self._calling_back: Optional[asyncio.Task[None]] = None
+        self._callbacks = Callbacks(self.loop, self._run, self._log)
 
         self._stream: Optional[_Stream] = None
         self._where = ""                # the router's address
@@ -223,13 +213,13 @@ class Engine:
     def _heed(self, event: Any) -> None:
         if isinstance(event, Connected):
             self._log(logging.INFO, "connected", f"connected to the router as {event.address}")
-            self._call_back(self._on_connect, event.address)
+            self._callbacks.add(self._on_connect, event.address)
         elif isinstance(event, Failed):
             self._report_failed(event)
         elif isinstance(event, Problem):
             about = f" (to {event.error.destination})" if event.error.destination else ""
             self._log(logging.WARNING, f"problem {event.error.code}", f"{event.error}{about}")
-            self._call_back(self._on_error, event.error)
+            self._callbacks.add(self._on_error, event.error)
         elif isinstance(event, Note):
             self._log(LEVELS[event.level], event.kind, event.text)
         elif isinstance(event, HangUp):
@@ -253,6 +243,9 @@ class Engine:
         """A program that ends cancels all tasks, as asyncio.run() does. close() still needs a connection."""
         if self._stream is not None:
             self._pause.add_done_callback(self._connect_when_lost)
+            self.take_back()
+            self.core.report_progress()
+            self.proceed()
         elif not self._is_ending:
             self.loop.call_later(BEAT, self._connect)
 
@@ -378,18 +371,11 @@ class Engine:
             self._timer.cancel()
         if self._beat is not None:
             self._beat.cancel()
-        if self._calling_back is not None and any(function is self._on_error for function, *_ in self._callbacks):
-            self._timer = self.loop.call_later(LAST_CALLBACKS, self._calling_back.cancel)
-            self.loop.call_later(LAST_CALLBACKS / 2, setattr, self._failures, "merges", True)
-            self._calling_back.add_done_callback(lambda _: self._end_threads())
-        else:
-            self._end_threads()
+        self._callbacks.end(self._on_error, self._end_threads)
 
     def _end_threads(self) -> None:
         self._log.flush()
         self.ended.set_result(None)
-        if self._calling_back is not None:
-            self._calling_back.cancel()
         self.workers.end()
 
     # The program's functions.
@@ -556,47 +542,11 @@ class Engine:
         if self._tasks:
             self._start_beat()
 
-    def _call_back(self, function: Optional[_Function], argument: Any) -> None:
-        """Calls on_connect or on_error. These calls wait for each other, and keep their order."""
-        if function is None:
-            return
-        last = self._callbacks[-1] if self._callbacks else [None, None]
-        if isinstance(argument, JetwayError) and isinstance(last[1], JetwayError) and vars(last[1]) == vars(argument):
-            last[2] += 1  # a whole backlog fails with the same error
-            return
-        if len(self._callbacks) >= MOST_CALLBACKS:
-            self._log(logging.WARNING, "callbacks", "on_error or on_connect is too slow: an event was dropped")
-            return
-        self._callbacks.append([function, argument, 1])
-        if self._calling_back is None or self._calling_back.done():
-            self._calling_back = start_task(self.loop, self._call_all_back())
-
     def _report_failed(self, failed: Failed) -> None:
         error, count = failed.error, len(failed.messages)
         self._log(logging.WARNING, f"problem {error.code}", f"{error} (to {failed.messages[0][0].destination})" +
                   (f", for {count} messages" if count > 1 else ""))
-        if self._on_error is not None:
-            if not self._failures:
-                self._callbacks.append([self._on_error, self._failures, 1])
-            self._failures.add(error, failed.messages)
-            if self._calling_back is None or self._calling_back.done():
-                self._calling_back = start_task(self.loop, self._call_all_back())
-
-    async def _call_all_back(self) -> None:
-        while self._callbacks:
-            function, argument, count = self._callbacks.popleft()
-            if count > 1:
-                self._callbacks.appendleft([function, copy.copy(argument), count - 1])
-            elif argument is self._failures:
-                argument = self._failures.take()
-                if self._failures:
-                    self._callbacks.append([function, self._failures, 1])
-            try:
-                await self._run(function, argument)
-            except Exception as error:
-                name = getattr(function.function, "__name__", "a callback")
-                self._log(logging.ERROR, f"callback {name}", f"{name} raised {type(error).__name__}", error)
-        self._calling_back = None
+        self._callbacks.add_failed(self._on_error, failed)
 
     async def call_subscriber(self, filter: str, callback: Callable[[Message], Any], message: Message) -> None:
         """Runs a subscription's callback where a handler would run, and logs its exception."""
@@ -651,91 +601,6 @@ class Engine:
             with forks.ChildExits():
                 return await result
         return result
-
-
-class Lending:
-    """The engine's side of `jetway.lease`: when to lend the socket, and how to take it back.
-
-    All methods belong to the thread of the loop. Other threads may read `for_callers`.
-    """
-
-    def __init__(self, engine: Engine) -> None:
-        self.for_callers: Lease | None = None
-        self._engine = engine
-        self._lease: Lease | None = None
-        self._service: Service | None = None  # whose thread borrows
-        self._adopted: dict[Lease, asyncio.Future[tuple[Any, Any]]] = {}  # handlers that outlive their lease
-        self._backoff = self._chances_left = 1
-
-    def is_handler_thread(self) -> bool:
-        """Any thread may ask."""
-        return threading.current_thread() in self._engine.workers.threads
-
-    def offer(self, transport: asyncio.Transport) -> None:
-        """Call it when the core is idle. A client with several names, or one that asks and serves, isn't lent."""
-        self._chances_left -= 1
-        if self._chances_left > 0:
-            return
-        self._chances_left = self._backoff
-        services = self._engine.core.services
-        if len(services) > 1 or any(one.concurrency > 1 or one.handler.on_loop or not one.attached for one in services):
-            return
-        if transport.get_extra_info("sslcontext") is not None or not hasattr(select, "poll"):
-            return
-        self._transport = transport
-        lease = self._lease = Lease(self._engine.core, transport.get_extra_info("socket").fileno())
-        self._service = services[0] if services else None
-        if self._service is None:
-            self.for_callers = lease
-        else:
-            self._engine.workers.borrow(self._serve, (lease, self._service))
-        transport.pause_reading()
-        self._timer = self._engine.loop.call_later(CHECK_INTERVAL, self._check, 0)
-
-    def take_back(self) -> None:
-        """Call it before the core or the socket is used, and Engine.proceed() afterwards."""
-        lease, self._lease, self.for_callers = self._lease, None, None
-        if lease is None:
-            return
-        exchange = lease.end()
-        self._timer.cancel()
-        self._transport.resume_reading()
-        self._chances_left = self._backoff = 1 if lease.uses >= USES_MIN else min(2 * self._backoff, BACKOFF_MAX)
-        engine, now = self._engine, time.monotonic()
-        for envelope in lease.written():
-            engine.core.session.keep(envelope)
-        if self._service is not None:
-            engine.core.count_jobs(lease.uses)
-        if exchange is None:
-            return
-        if exchange.written:
-            if exchange.call is not None:
-                exchange.call.waiter.call = exchange.call
-                engine.core.adopt_call(exchange.call)
-            engine.write_rest(exchange.frame[exchange.written[0]:])
-        if exchange.envelope is not None and self._service is not None:
-            self._adopted[lease] = engine.workers.adopt()
-            engine.start(engine.core.adopt_job(self._service, exchange.envelope, exchange.began), self._adopted[lease])
-        for data in exchange.received:
-            engine.core.received(data, now)
-
-    def _check(self, uses: int) -> None:
-        if self._lease is not None and self._lease.uses > uses:
-            self._timer = self._engine.loop.call_later(CHECK_INTERVAL, self._check, self._lease.uses)
-        else:
-            self._engine.proceed()
-
-    def _serve(self, borrowed: tuple[Lease, Service]) -> None:
-        """Runs in a handler's thread."""
-        lease, service = borrowed
-        outcome = lease.serve(service)
-        self._engine.loop.call_soon_threadsafe(self._on_given_back, lease, outcome)
-
-    def _on_given_back(self, lease: Lease, outcome: tuple[Any, Any] | None) -> None:
-        if lease is self._lease:
-            self._engine.proceed()
-        if outcome is not None:
-            self._engine.workers.finish(self._adopted.pop(lease), *outcome)
 
 
 class _Stream(asyncio.BufferedProtocol):

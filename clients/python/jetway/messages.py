@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import struct
 import threading
+import weakref
 from dataclasses import dataclass, field
 from typing import Any, Callable, Dict, Iterator, NamedTuple, Optional
 
@@ -33,6 +34,13 @@ NOT_RUN_CODES = ("no-route", "no-instance", "no-router", "overloaded", "forbidde
 
 _making_cancellation = threading.RLock()
 new_tuple = tuple.__new__  # makes a NamedTuple in a third of the time
+# Programs log vars(error) as JSON, so an error's envelopes are kept beside it.
+FAILED_ENVELOPES: weakref.WeakKeyDictionary[JetwayError, list[Envelope]] = weakref.WeakKeyDictionary()
+
+
+class _FailedEnvelopes:
+    def __get__(self, error: Any, kind: Any = None) -> Any:
+        return FAILED_ENVELOPES.get(error, ()) if type(error) is JetwayError else ()
 
 
 class JetwayError(Exception):
@@ -52,7 +60,7 @@ class JetwayError(Exception):
     detail: Any = ""
     index: Any = None
     count: Any = 1
-    envelopes: Any = ()
+    envelopes: Any = _FailedEnvelopes()
 
     def __init__(self, code: str, message: str = "") -> None:
         super().__init__(code, message)

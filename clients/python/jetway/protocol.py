@@ -177,7 +177,13 @@ class Protocol(Connection):
     def flush_handled(self, deadline: float, waiter: Any = None) -> Call:
         """The call ends when all earlier messages are settled, with the error of the first one that has failed."""
         self._plain = None  # later messages must have a later mark
+        if self._network:  # the router holds back good news until the first PING or PROGRESS
+            self.flows.is_due = self.flows.is_on
         return self._calls.flush(Call(SETTLE, next(self.numbers), "", {}, b"", deadline, waiter))
+
+    def report_progress(self) -> None:
+        """The program ends without close(). The router must hear which messages are finished."""
+        self.flows.is_due = self.flows.is_on and (self.flows.is_due or self.flows.has_news)
 
     def serve(self, name: str, handler: Any, entry: Dict[str, Any], concurrency: int, deadline: float,
               waiter: Any = None) -> Call:
@@ -751,6 +757,8 @@ class Protocol(Connection):
         self.closed = True
         self.topics.close()
         self._calls.close()
+        if self.goodbye != "taken":
+            self.unsettled.fail_all("the client was closed while its router was away")
 
 
 Core = Protocol

@@ -299,9 +299,10 @@ class Services:
         if place is not None and service is not None and not marks and why.code == "no-instance":
             self.handled += arrived is not None
             return self._end_in_flow(place, now, RELEASED)  # another instance gets it
-        if place is not None:
-            self._end_in_flow(place, now, FAILED, {"code": "link-lost" if marks else why.code, "message": why.message,
-                                                   "notRun": not marks})
+        if place is not None:  # a sender that gets the error answer must not hear of it twice
+            gets_answer = not is_one_way(envelope) and envelope.reply_to in ("", envelope.source)
+            self._end_in_flow(place, now, RAISED if gets_answer else FAILED,
+                              {"code": "link-lost" if marks else why.code, "message": why.message, "notRun": not marks})
         if arrived is None and is_one_way(envelope):
             self._connection.note("warning", "discarded",
                                   f"discarded a message from {envelope.source} to {name}: {why}")

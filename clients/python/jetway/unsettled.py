@@ -8,7 +8,7 @@ from collections.abc import Callable
 from itertools import repeat
 from typing import Any
 
-from .messages import Envelope, JetwayError, error_in, unpack
+from .messages import FAILED_ENVELOPES, Envelope, JetwayError, error_in, unpack
 from .records import Call
 
 HANDLED, RAISED, FAILED, REFUSED, RELEASED = range(5)  # the kinds of fates
@@ -49,7 +49,7 @@ class Failures:
         messages = [group.messages.popleft() for _ in range(count)]
         error = copy.copy(group.error)
         error.count = len(messages)
-        error.envelopes = [_envelope_of(*message) for message in messages]
+        FAILED_ENVELOPES[error] = [_envelope_of(*message) for message in messages]
         error.destination = messages[0][0].destination if messages else error.destination
         self._size -= sum(KEPT_OVERHEAD + len(data) for _, data in messages)
         if self.merges or not messages:
@@ -100,8 +100,10 @@ class Unsettled:
     def add(self, count: int, call: Call, items: list[bytes]) -> None:
         """The connection has had `count` envelopes before these."""
         if not self.is_on:
-            return self.note(call, JetwayError("unsupported", "this machine's router is too old to say whether "
-                                                              "messages are handled"))
+            if self.flushes or self._unheard is None:
+                self.note(call, JetwayError("unsupported", "this machine's router is too old to say whether "
+                                                           "messages are handled"))
+            return
         first = self.earlier + count + 1
         if not self._kept:
             self._has_data_from = first
@@ -144,7 +146,7 @@ class Unsettled:
         if messages:
             first = min(messages, key=lambda message: message[0].mark)
             own = copy.copy(error)
-            own.destination, own.envelopes = first[0].destination, [_envelope_of(*first)]
+            own.destination, FAILED_ENVELOPES[own] = first[0].destination, [_envelope_of(*first)]
             self.note(first[0], own)
             if is_reported:
                 self._on_failed(error, messages)

@@ -249,11 +249,12 @@ private:
         }
     }
 
-    // The sender hears of it, unless it is the handler's own error, or an error answer goes out.
+    // The sender hears of it, unless it is the handler's own error, or the sender gets an error answer.
     void fail_in_flow(const Asked& asked, JetwayError error) {
         Flows& flows = protocol_.flows();
         const bool is_one_way = is_nobody(asked.asker);
-        const FateKind discarded = is_one_way ? FateKind::failed : FateKind::raised;
+        const FateKind discarded =
+            !is_one_way && asked.asker == asked.source ? FateKind::raised : FateKind::failed;
         if (!error.begun || (is_one_way && error.code == "bad-data")) {
             flows.fail(asked.place, discarded, not_run(JetwayError(error.code, error.message)));
         } else if (error.cause == "given-up") {
