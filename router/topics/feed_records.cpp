@@ -18,8 +18,20 @@ public:
         std::memcpy(buffer_.data() + size_, bytes, size);
         size_ += size;
     }
+    // The usual forms of a message's numbers are written inline.
+    void number(std::uint64_t value) {
+        if (value < 0x80) {
+            buffer_[size_++] = static_cast<std::uint8_t>(value);
+        } else if (value > UINT16_MAX && value <= UINT32_MAX) {
+            buffer_[size_] = 0xce;
+            base::write_be(&buffer_[size_ + 1], static_cast<std::uint32_t>(value));
+            size_ += 5;
+        } else {
+            pack.pack_uint64(value);
+        }
+    }
     void missed(Missed count) {
-        count == missed_unknown ? pack.pack_nil() : pack.pack_uint64(count);
+        count == missed_unknown ? static_cast<void>(pack.pack_nil()) : number(count);
     }
     void text(std::string_view text) {
         const auto size = static_cast<std::uint32_t>(std::min<std::size_t>(text.size(), 1'024));
@@ -121,13 +133,13 @@ void append_record(base::Bytes& to, const Record& record) {
     if (record.verb == Verb::message) {
         head.pack.pack_array(static_cast<std::uint32_t>(2 * record.targets.size()));
         for (const Record::Target& target : record.targets) {
-            head.pack.pack_uint64(target.want);
+            head.number(target.want);
             head.missed(target.missed);
         }
         const Stamp& stamp = record.stamp;
         for (const std::uint64_t number :
              {stamp.serial, stamp.previous, stamp.first, stamp.count, stamp.publisher}) {
-            head.pack.pack_uint64(number);
+            head.number(number);
         }
         head.text(record.topic);
         head.data(record.data);

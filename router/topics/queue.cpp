@@ -10,7 +10,7 @@ constexpr base::Duration congested_after = std::chrono::milliseconds(100);
 // A message is worth a second copy if it can overtake one that is so many times larger.
 constexpr std::size_t heavy_factor = 8;
 // The front of a longer queue has left the processor's cache.
-constexpr std::size_t cached_entries_max = 4'096;
+constexpr std::size_t cached_entries_max = 256;
 
 // Each step reads only what the call for the previous entry has fetched.
 void prefetch_after(std::list<QueueEntry>::iterator at, std::list<QueueEntry>::iterator end) {
@@ -55,6 +55,9 @@ void Queue::push(const MessagePtr& message, ReaderId reader, Missed missed) {
         entries_.emplace_back();
     } else {
         entries_.splice(entries_.end(), spare, spare.begin());
+        if (spare.size() > 1) {
+            __builtin_prefetch(&*std::next(spare.begin()), 1);
+        }
     }
     entries_.back() = {message, reader, missed, context_.now, is_free ? 0 : message->size()};
     largest_ = std::max(bytes_ == 0 ? 0 : largest_, entries_.back().bytes);

@@ -95,7 +95,8 @@ public:
             lose(entries_.front());
             entries_.pop_front();
             // The oldest messages have left the processor's cache, and new ones will reuse their memory.
-            if (entries_.size() > 2 * prefetch_distance) {
+            if (entries_.size() > 3 * prefetch_distance) {
+                __builtin_prefetch(&entries_[3 * prefetch_distance]);
                 entries_[2 * prefetch_distance].message->prefetch_fields();
                 entries_[prefetch_distance].message->prefetch_bytes();
             }
@@ -115,7 +116,7 @@ public:
     base::Instant lost_at = base::Instant::min();
 
 private:
-    static constexpr std::size_t prefetch_distance = 4;
+    static constexpr std::size_t prefetch_distance = 8;
 
     void lose(const Entry& entry) {
         lost_serial = std::max(lost_serial, entry.message->stamp.serial);

@@ -284,6 +284,24 @@ TEST_SUITE("envelope.frame") {
         CHECK(made.calls == 0);
     }
 
+    TEST_CASE("a large frame is collected in one buffer, which has room before it") {
+        FrameReader reader(16U << 20U);
+        const base::Bytes large = frame_of({}, std::string(1U << 20U, '\x01'));
+        std::size_t room = 0;
+        const test::Allocations made = test::allocations_of([&] {
+            for (base::ByteView rest = large; !rest.empty();) {
+                const std::size_t step = std::min<std::size_t>(rest.size(), 32'768);
+                reader.feed(rest.first(step), nullptr, [&](const Frame& frame) {
+                    room = frame.has_headroom ? (*frame.owner)->size() - large.size() : 0;
+                    return true;
+                });
+                rest = rest.subspan(step);
+            }
+        });
+        CHECK(room == 256);
+        CHECK(made.calls == 2);  // the vector and its bytes
+    }
+
     TEST_CASE("the buffer of a large frame is freed") {
         FrameReader reader(16U << 20U);
         std::vector<Kept> kept;

@@ -121,6 +121,34 @@ TEST_SUITE("router.delivery") {
         }
     }
 
+    TEST_CASE("a large message that spans several reads arrives whole, also after a repair") {
+        Mesh mesh;
+        mesh.most_read = 5'000;
+        line(mesh);
+        Peer& sink = mesh.service("c", {"sink"});
+        Peer& sender = mesh.service("a");
+        mesh.wait(seconds(1));
+        for (const bool is_cut : {false, true}) {
+            const std::string large(100'000, is_cut ? 'y' : 'x');
+            const Bytes data = text(large);
+            envelope::EnvelopeFields message = fields("sink");
+            message.data = data;
+            if (is_cut) {
+                mesh.silence("b", "c");
+            }
+            sender.send(message);
+            mesh.wait(milliseconds(50));
+            if (is_cut) {
+                mesh.interrupt("b", "c");
+                mesh.mend("b", "c");
+                mesh.wait(seconds(5));
+            }
+            const Got got = sink.only();
+            CHECK(got.source() == sender.address());
+            CHECK(got.data() == large);
+        }
+    }
+
     TEST_CASE("probes of a stalled flow come ever more rarely, until it moves") {
         const base::Instant start{seconds(1'000)};
         ProbeTimer timer;
