@@ -96,7 +96,7 @@ const std::vector<KeyTable>& tables() {
           {"outage_timeout", "duration, 1s to 24h", "`streams.patience`",
            "How long an open connection to the service [waits for a "
            "path](streams.md#outlast-an-outage). It also extends the 3 s that "
-           "[events](calls.md#events-for-every-instance) wait for a silent listener."},
+           "[events](calls.md#events-for-every-instance) wait for an unreachable listener."},
           {"wait", "duration, 1s to 24h", "none",
            "How long calls [wait](correctness.md#wait-for-a-service) while the service has no "
            "instance, or a pool has no worker. Without it, `calls.wait` applies."},
