@@ -17,7 +17,7 @@ bool SenderReports::on_connected(const Connection& client) {
     known.terminal = client.terminal.id();
     known.until = base::never;
     known.written = known.confirmed = 0;
-    known.reads = is_known || client.arrival.user || client.arrival.in_process;
+    known.reads = is_known;
     if (!known.reports.empty()) {
         with_news_.insert(client.client_number);
         write_at_ = {};
@@ -70,11 +70,16 @@ void SenderReports::add(std::uint64_t client, const envelope::Fate& fate, base::
     write_at_ = std::min(write_at_, fate.is_urgent() ? now : now + handled_report_delay);
 }
 
+// A TCP port can be forwarded to the Unix socket. Only a cut frame then shows that more is on its way.
 base::Instant SenderReports::earliest_report(const Client& client) const {
     Connection* connection = client.reads ? nullptr : connections_.find(client.terminal);
-    return connection != nullptr && connection->terminal.counters().pings == 0
-               ? connection->forwarding.last_envelope + sender_silence
-               : base::Instant::min();
+    if (connection == nullptr || connection->terminal.counters().pings > 0) {
+        return base::Instant::min();
+    }
+    const bool is_local = connection->arrival.user || connection->arrival.in_process;
+    return is_local && connection->terminal.unfinished() == 0
+               ? base::Instant::min()
+               : connection->forwarding.last_envelope + sender_silence;
 }
 
 void SenderReports::write_to(Client& client, base::Instant now) {
