@@ -63,8 +63,9 @@ void FrameReader::keep(base::ByteView bytes, std::size_t size) {
 // claim much memory.
 void FrameReader::grow_for(std::size_t held, std::size_t size) {
     if (headroom + held > pending_->capacity()) {
-        pending_->reserve(headroom +
-                          (size <= trust_factor * held ? std::max(size, held) : 2 * held));
+        pending_->reserve(headroom + (size <= trust_factor * held
+                                          ? std::max({size, held, header_size})
+                                          : 2 * held));
     }
 }
 

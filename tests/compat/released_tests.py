@@ -10,10 +10,11 @@ import sys
 
 from tests.fixtures import releases
 
-LIBRARIES = ["clients/python/jetway", "clients/js/src", "clients/browser", "clients/cpp/include"]
+LIBRARIES = ["clients/python/jetway", "clients/js/src", "clients/browser", "clients/cpp/include", "clients/cpp/cmake"]
 MANIFESTS = [
     "package.json",
     "clients/cpp/CMakeLists.txt",
+    "clients/cpp/jetway.cpp",
     "clients/js/package.json",
     "clients/js/package-lock.json",
     "clients/python/pyproject.toml",

@@ -84,7 +84,7 @@ TEST_CASE_FIXTURE(InFlows,
     greet();
     receive_message("client-9");
     receive_message("client-9", "client-5@a");
-    for (const char* reply_to : {"echo", "printer"}) {
+    for (const char* reply_to : {"printer", "client-5@a"}) {
         receive_message("stage", reply_to);
         services.inbox().take(Runner::main);
     }
@@ -99,7 +99,7 @@ TEST_CASE_FIXTURE(InFlows,
     CHECK((fates == decltype(fates){{1, {FateKind::failed, "no-instance"}},
                                     {2, {FateKind::raised, "no-instance"}},
                                     {3, {FateKind::failed, "link-lost"}},
-                                    {4, {FateKind::failed, "link-lost"}},
+                                    {4, {FateKind::raised, "link-lost"}},
                                     {5, {FateKind::released, {}}}}));
 }
 
