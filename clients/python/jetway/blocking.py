@@ -21,7 +21,8 @@ from . import client as _asyncio
 from . import forks, greenlets, maps, pubsub, streams, subscriber, trace
 from .batches import pack_batch
 from .defaults import CAPABILITIES, WEIGHT
-from .engine import Engine, Lending
+from .engine import Engine
+from .lending import Lending
 from .map_rule import LOSSES_MAX, MapRule
 from .messages import not_run
 from .protocol import FOREVER, Call, Envelope, JetwayError, Reply, checked_headers
