@@ -222,11 +222,10 @@ void Terminal::accept(std::string name, const envelope::Hello&) {
     state_ = State::up;
 }
 
-// Large frames then count like one that is alone, so that they leave room for small ones.
+// Large frames then count like one that is alone, so that they leave room for smaller ones.
 bool Terminal::take_beyond_limit(std::size_t size) {
-    const std::size_t room = options_->large_frame_room(size);
-    alone_ = std::max(alone_, room);
-    return take(size, options_->queue + (room > 0 ? room : alone_));
+    alone_ = std::max(alone_, options_->large_frame_room(size));
+    return take(size, options_->queue + alone_);
 }
 
 bool Terminal::admits(std::size_t size) {

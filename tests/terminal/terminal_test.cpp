@@ -548,6 +548,16 @@ TEST_SUITE("terminal.queue") {
         CHECK(answered == 20);
     }
 
+    TEST_CASE("a widened queue takes frames of any size behind a very long one") {
+        Table t;
+        t.meet();
+        t.terminal.widen_queue();
+        CHECK(t.send(15'000'000));
+        for (const std::size_t size : {100U, 300'000U, 2'000'000U}) {
+            CHECK(t.send(size));
+        }
+    }
+
     TEST_CASE("an ANNOUNCE always finds room, and it is known when it has left the queue") {
         Options options;
         options.queue = 1000;
