@@ -208,9 +208,20 @@ private:
         const std::chrono::milliseconds age(number_at(answer, "oldestTopicMessageMs"));
         return age > now - began_ || !answer.contains("oldestTopicMessageMs");
     }
-    bool awaits_topics(const Json& answer, base::Instant now) const {
+    // A silent subscriber's feed would end with its link, and then nothing would show the loss.
+    bool awaits_topics(const Json& answer, base::Instant now) {
+        constexpr base::Duration stall_timeout = std::chrono::seconds(8);
+        const std::uint64_t unsent = number_at(answer, "unsentTopicMessages");
+        const base::Instant oldest =
+            now - std::chrono::milliseconds(number_at(answer, "oldestTopicMessageMs"));
+        if (std::exchange(unsent_, unsent) > unsent ||
+            oldest > oldest_unsent_ + std::chrono::seconds(1)) {
+            oldest_unsent_ = oldest;
+            topics_moved_at_ = now;
+        }
         return options_.service.empty() && now < deadline_ &&
-               answer.contains("oldestTopicMessageMs") && has_late_topics(answer, now);
+               now < topics_moved_at_ + stall_timeout && answer.contains("oldestTopicMessageMs") &&
+               has_late_topics(answer, now);
     }
 
     void ask(Host& host, Json args) {
@@ -238,6 +249,9 @@ private:
     std::set<std::string> services_;  // of all answers, since the last one lacks detached services
     InstanceCheck check_;
     std::string last_progress_;
+    std::uint64_t unsent_ = 0;  // published messages
+    base::Instant oldest_unsent_ = base::Instant::min();
+    base::Instant topics_moved_at_{};
     base::Instant began_{};
     base::Instant next_progress_{};
     base::Instant next_ = base::never;

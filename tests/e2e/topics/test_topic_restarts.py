@@ -167,7 +167,7 @@ class Drains(Line):
         self.routers["viewer"].signal(signal.SIGSTOP)
         try:
             publish_all(self.camera, "logs", ["last"])
-            done = self.at(*drain, "--timeout", "1s")
+            done = self.at(*drain)
         finally:
             self.routers["viewer"].signal(signal.SIGCONT)
         self.assertIn("which a stop would lose", done.stderr)
