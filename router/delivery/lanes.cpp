@@ -98,16 +98,17 @@ bool Lanes::has_living_sender(std::string_view source, const KeptMessage& messag
            connections_.find_client(name) != nullptr;
 }
 
-// Every sender waits while the network or a router may be the cause.
+// Every sender waits with `wait`, and while the network or a router may be the cause.
 bool Lanes::may_await_successor(const Lane& lane, const Transit& message, base::Instant now) const {
     const auto is_uncertain = [this](const Outflow* flow) {
         return flow->has_unreceived() || flow->blocks() ||
                !availability_.is_reachable(flow->machine);
     };
+    const envelope::Address to = envelope::split_address(lane.destination);
     return now < lane.patient_until &&
            (!has_living_sender(lane.source, {.report_to = message.delivery.report_to}) ||
-            std::ranges::any_of(lane.flows, is_uncertain) ||
-            availability_.is_returning(envelope::split_address(lane.destination), now));
+            std::ranges::any_of(lane.flows, is_uncertain) || availability_.is_returning(to, now) ||
+            availability_.wait_of(to.service) > base::Duration{});
 }
 
 // --- Messages come

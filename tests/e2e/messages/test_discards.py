@@ -71,7 +71,7 @@ class Discards(TestCase):
         until(lambda: self.counts() == {"pending": 3}, what="the backlog")
         service.close(0)
         until(lambda: sum(row["count"] for row in self.hub.ask("refusals")["refusals"]
-                          if row["terminal"] == "svc") == 3, what="the errors")
+                          if row["destination"] == "video") == 3, 30, "the errors")
         until(lambda: self.counts() == {"discarded": 3}, what="the counts")
         self.assertIn("discarded 3", self.mesh.output("hub", "ledger"))
 
