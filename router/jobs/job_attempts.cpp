@@ -324,7 +324,7 @@ bool JobAttempts::adopts(JobAttempt& attempt, base::Instant now) {
             attempt.state = JobNote::Verb::delivered;
             return true;
         }
-        KeptAnswer answer = *answers_.take(unclaimed);
+        KeptAnswer answer = answers_.take(unclaimed).value();
         KeptAnswer adopted = outcome_of(attempt);
         envelope::EnvelopeView view;
         envelope::read_envelope(*answer.body, view);
