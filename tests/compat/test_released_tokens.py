@@ -39,6 +39,7 @@ class ReleasedTokens(WithRelease, IssuerMesh):
         with self.as_release():
             self.fails(self.join("gpu-1", token, "--machine", "gpu-1"), 6, "need Jetway 0.3.0")
             self.stop("hub")
+            self._mesh.remove_wait()  # as docs/upgrading.md says for a downgrade
             self.start("hub")
         self.fails(self.join("gpu-1", token, "--machine", "gpu-1"), 1, "damaged")
         self.enter(plain)
