@@ -8,6 +8,7 @@
 
 #include <array>
 #include <atomic>
+#include <csignal>
 #include <cstdio>
 #include <deque>
 #include <iostream>
@@ -267,6 +268,12 @@ private:
         };
         client_.emplace(std::string(), options);
         std::thread([this] { work(); }).detach();
+        // ThreadSanitizer would hold a signal back while this thread waits for its input.
+        sigset_t stops;
+        sigemptyset(&stops);
+        sigaddset(&stops, SIGTERM);
+        sigaddset(&stops, SIGINT);
+        pthread_sigmask(SIG_BLOCK, &stops, nullptr);
     }
 
     // Handlers and callbacks run here, as in a program with a loop of its own. `run` interrupts the loop.
