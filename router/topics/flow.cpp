@@ -73,8 +73,10 @@ bool Reader::may_follow_lost_count(const Message& message) {
     if (!seen_since_gap_ || message.stamp.first <= start_.after) {
         return false;
     }
-    bool* is_seen = seen_since_gap_->at(message.key());
-    return is_seen == nullptr || !std::exchange(*is_seen, true);
+    std::uint64_t* seen = seen_since_gap_->at(message.key());
+    const std::uint64_t last = seen != nullptr ? std::exchange(*seen, message.stamp.serial) : 0;
+    // An eviction can also take the end of a count whose beginning is still in the log.
+    return last == 0 || (message.stamp.first > last && last < lost_serial_);
 }
 
 // Corrects `carried` if the log had lost the topic's previous message when this reader began.

@@ -119,8 +119,8 @@ private:
     std::uint64_t first_serial_ = 0;
     std::uint64_t lost_serial_ = 0;
     bool has_gap_ = false;
-    // The topics since the gap. It is set only if the gap may hold all messages of an ended value.
-    std::optional<Tallies<bool>> seen_since_gap_;
+    // Each topic's last serial since the gap. It is set only if the gap may hold the end of a count.
+    std::optional<Tallies<std::uint64_t>> seen_since_gap_;
 
     // With `latest`.
     bool has_begun_ = false;
