@@ -364,6 +364,28 @@ TEST_SUITE("sim.topics") {
         }
     }
 
+    TEST_CASE("a late reader hears of a loss if an eviction has ended a topic's count") {
+        Mesh mesh(star(), with_memory(200'000));
+        mesh.world.cut(1);
+        const Viewer& late = mesh.viewer(2, {"data/*", false, true});
+        TopicClient& camera = mesh.publisher(0);
+        mesh.film(camera, "data/a", 3);
+        mesh.film(camera, "data/a", 1, 90'000);
+        mesh.film(camera, "data/b", 1, 70'000);
+        mesh.film(camera, "data/c", 1, 50'000);
+        mesh.film(camera, "data/a", 1);
+        mesh.world.mend(1);
+        mesh.pass(seconds(20));
+        std::vector<std::uint64_t> numbers;
+        for (const TopicClient::Message& one : late.got) {
+            if (one.topic == "data/a") {
+                numbers.push_back(one.number);
+                CHECK((one.number != 5 || one.missed != 0U));
+            }
+        }
+        CHECK(numbers == std::vector<std::uint64_t>{1, 2, 3, 5});
+    }
+
     TEST_CASE("a flood of keys evicts no value of a quiet publisher") {
         for (const HostId flooding_host : {0U, 3U}) {
             CAPTURE(flooding_host);
