@@ -33,7 +33,7 @@ void FlowReceivers::take_over(const Inflow& flow, base::Instant now) {
     }
 }
 
-// What the program hasn't received was lost with its connection.
+// After a reconnect, this releases the messages that were lost with the program's old connection.
 void FlowReceivers::on_progress(std::uint64_t client, const envelope::Progress& progress,
                                 base::Instant now) {
     Receiver& receiver = receivers_[client];

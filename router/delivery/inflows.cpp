@@ -287,7 +287,7 @@ void Inflows::restore_from(const Connection& client, const envelope::Progress::F
         (flow != nullptr && flow->next != 0)) {
         return;
     }
-    // Nothing shows that the flow is real, so it leaves room for those that routers open.
+    // A program could invent flows, so programs may fill only half of the table.
     flow = flow == nullptr && flows_.size() < inflows_max / 2 ? add(id, now) : flow;
     if (flow == nullptr) {
         return;

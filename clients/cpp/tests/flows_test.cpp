@@ -1,4 +1,4 @@
-// What a client tells its router about messages, and what it does with the router's reports.
+// These tests check how a client reports its messages, and how it handles the router's reports.
 #include <doctest/doctest.h>
 #include <jetway/detail/services.h>
 

@@ -1,4 +1,4 @@
-// What a client tells its router about messages, and what it does with the router's reports.
+// These tests check how a client reports its messages, and how it handles the router's reports.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
