@@ -125,7 +125,12 @@ class IngressTraces(ObservedLine):
         until(lambda: "Traces" in screen(), 60, "the collector")
         self.start_all(f"http://{host}:{http}", "100%")
         self.ask("/svc/front", b"42")
-        until(lambda: all(line.split()[0] in screen() for line in TREE), 30, "spans of all", every=0.2)
+
+        def shows_all_services():
+            tmux("send-keys", "Home")  # without a key, it never draws spans that arrive while it draws others
+            shown = screen()
+            return all(line.split()[0] in shown for line in TREE)
+        until(shows_all_services, 30, "spans of all", every=0.2)
         expected = [re.sub(r"\S+@\w ", "", line) for line in TREE]
 
         def timeline():
