@@ -11,6 +11,11 @@ from tests.cluster.cluster import COMPOSE, TestCase
 from tests.fixtures.systems.engine import CACHE, PREFIX, run
 
 COMPOSE_VERSION, BUILDX_VERSION = "5.5.1", "0.34.1"
+# conda-forge's buildx reports the version 0.0.0, which Compose refuses. This plugin reports that of its package.
+BUILDX_PLUGIN = """#!/bin/sh
+[ "$1" = docker-cli-plugin-metadata ] || exec '{program}' "$@"
+'{program}' "$1" | sed 's/v0.0.0+unknown/v{version}/'
+"""
 
 
 def install_current_compose():
@@ -67,7 +72,9 @@ class FirstUpWithCurrentCompose(FirstUp):
     def setUp(self):
         programs = install_current_compose()
         super().setUp()
-        (self.root / "docker/cli-plugins").mkdir(parents=True)
-        (self.root / "docker/cli-plugins/docker-buildx").symlink_to(programs / "docker-buildx")
+        plugin = self.root / "docker/cli-plugins/docker-buildx"
+        plugin.parent.mkdir(parents=True)
+        plugin.write_text(BUILDX_PLUGIN.format(program=programs / "docker-buildx", version=BUILDX_VERSION))
+        plugin.chmod(0o755)
         self.program = [programs / "docker-compose"]
         self.environment["DOCKER_CONFIG"] = str(self.root / "docker")
