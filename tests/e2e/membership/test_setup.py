@@ -5,11 +5,13 @@ import pathlib
 import signal
 import stat
 import subprocess
+import time
 import unittest
 
 from tests.fixtures.certificates import jetway_certs, openssl
 from tests.fixtures.harness import BINARY, SANITIZED, run_jetway, until
 from tests.fixtures.meshes.joined_mesh import JoinedMesh
+from tests.fixtures.programs.metrics import read_metrics
 from tests.fixtures.programs.packages import MULTIARCH
 
 FAKETIME = pathlib.Path("/usr/lib", MULTIARCH, "faketime/libfaketimeMT.so.1")
@@ -33,11 +35,11 @@ class Clocks(JoinedMesh):
     def at(self, offset):
         return ["env", *(f"{name}={value}" for name, value in self.clock(offset).items())]
 
-    def init_at(self, offset):
+    def init_at(self, offset, admin=()):
         address = self.free_address()
         self.succeeds(run_jetway("init", "--address", address, "--listen", address, "--machine", "hub",
                                  "--file", self.file("hub"), inside=self.at(offset)))
-        self.file("hub").write_text(self.file("hub").read_text() + "admin: {listen: []}\n")
+        self.file("hub").write_text(self.file("hub").read_text() + f"admin: {{listen: {list(admin)}}}\n")
 
     def test_the_clock_was_ahead_during_init(self):
         self.init_at("+10h")
@@ -45,12 +47,16 @@ class Clocks(JoinedMesh):
         self.add("laptop")
 
     def test_doctor_warns_months_before_the_ca_ends(self):
-        self.init_at("+0")
+        admin = self.free_address()
+        self.init_at("+0", [admin])
         for days, is_near in (3400, False), (3500, True):
             hub = self.world.router(self.file("hub"), "hub", env={**os.environ, **self.clock(f"+{days}d")}).ready()
             until(lambda hub=hub: not hub.ask("status")["certificate"]["expired"], what="a new certificate")
             self.assertEqual("its CA expires in" in run_jetway("doctor", socket=hub.socket).stdout, is_near)
             self.assertEqual(hub.ask("status")["certificate"]["caEndsSoon"], is_near)
+            metrics = read_metrics(admin)
+            self.assertEqual(metrics["jetway_ca_ends_soon"], is_near)
+            self.assertAlmostEqual((metrics["jetway_ca_expiry_timestamp_seconds"] - time.time()) / 86400, 3650, delta=5)
             hub.end()
 
     def test_the_clock_was_decades_behind_during_init(self):

@@ -11,6 +11,7 @@ import threading
 from tests.fixtures.harness import BINARY, ROOT, SLOW, TestCase, free_address, run_jetway, until
 from tests.fixtures.meshes.joined_mesh import JoinedMesh
 from tests.fixtures.pages import block_with
+from tests.fixtures.programs.metrics import read_metrics
 
 from jetway.blocking import Client, JetwayError  # isort: skip
 
@@ -43,10 +44,10 @@ class Line(Programs, TestCase):
 
     def setUp(self):
         super().setUp()
-        address = free_address()
+        address, self.admin = free_address(), free_address()
         link = {"terminals": [{"name": "to-relay", "type": "network", "address": address}]}
-        self.file = self.world.write("mesh.json", json.dumps(
-            {"machines": {"first": link, "relay": {"listen": [address]}, "last": link}}))
+        self.file = self.world.write("mesh.json", json.dumps({"machines": {
+            "first": {**link, "admin": {"listen": [self.admin]}}, "relay": {"listen": [address]}, "last": link}}))
         self.relay, self.first, self.last = self.world.routers(self.file, ("relay", "first", "last"))
         self.errors, self.runs = [], []
         self.sender = self.client(self.first, on_error=self.errors.append)
@@ -76,6 +77,8 @@ class Line(Programs, TestCase):
         self.await_instances(self.first, "store", 1)
         self.sender.send_many("store", range(100))
         until(lambda: "began 0" in crashing.text(), 30, "the first handler")
+        until(lambda: read_metrics(self.admin)["jetway_messages_unsettled"] == 100, 30, "the unsettled messages")
+        self.assertGreater(read_metrics(self.admin)["jetway_messages_kept_bytes"], 0)
         crashing.kill()
         self.await_instances(self.first, "store", 0)
         self.serve()
@@ -88,6 +91,9 @@ class Line(Programs, TestCase):
         self.assertIn(len(failed), (1, 2))
         counts = self.first.ask("statistics")["messages"]
         self.assertEqual((counts["unsettled"], counts["failed"]), (0, len(failed)))
+        metrics = read_metrics(self.admin)
+        for name in "failed", "released", "resent":
+            self.assertEqual(metrics[f"jetway_messages_{name}_total"], counts[name])
         self.assertIn("UNSETTLED MESSAGES", run_jetway("top", "--once", socket=self.first.socket).stdout)
 
     def test_a_killed_receivers_router_goes_on_where_the_program_was(self):
