@@ -25,8 +25,16 @@ elseif(NOT CMAKE_CXX_COMPILER_LAUNCHER)
     "$<$<COMPILE_LANG_AND_ID:CXX,Clang>:SHELL:-Xclang -fno-pch-timestamp>")
 endif()
 add_compile_options(-ffile-prefix-map=${PROJECT_SOURCE_DIR}/=)
-# g++ spends a tenth of its time collecting garbage, unless it may use 512 MiB first.
-add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,GNU>:--param=ggc-min-heapsize=524288>)
+# g++ collects garbage, again and again, once its heap has reached a minimum size. The larger minimum saves a tenth of
+# its time, but the largest units then take 2.5 GB each. ninja runs up to two more jobs than there are cores.
+cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
+cmake_host_system_information(RESULT cores QUERY NUMBER_OF_LOGICAL_CORES)
+math(EXPR mib_for_each_job "${memory_mib} / (${cores} + 2)")
+set(heap_kib 524288)
+if(mib_for_each_job GREATER 3072)
+  set(heap_kib 2097152)
+endif()
+add_compile_options($<$<COMPILE_LANG_AND_ID:CXX,GNU>:--param=ggc-min-heapsize=${heap_kib}>)
 
 # A profile is the optimization of a release build, with a precompiled header that fits it. The other
 # arguments are headers besides the standard ones.

@@ -52,6 +52,7 @@ def parse_arguments() -> tuple[argparse.Namespace, dict[str, Part]]:
         parser.error(f"JETWAY_MESH must be plain or joined, and not {mode!r}")
     options.tier = Tier.ALL if options.all else Tier.CI if options.ci else Tier.FIRST
     options.parts = options.parts or (["units", "sim"] if options.quick else ["units"] if options.dev else [])
+    options.leaves_jobs_to_ci = options.tier == Tier.FIRST and not options.parts
     if options.all:
         os.environ["JETWAY_LONG"] = "1"
     preset = "dev" if options.dev else "release"
@@ -62,10 +63,12 @@ def parse_arguments() -> tuple[argparse.Namespace, dict[str, Part]]:
     return options, chosen or {name: part for name, part in known.items() if part.tier <= options.tier}
 
 
-def install(parts: dict[str, Part], is_dev: bool) -> None:
-    options = {part.setup or ("--test", "--ci", "--all")[part.tier] for part in parts.values()}
-    widest = max(options, key=["--quick", "--test", "--ci", "--all"].index)
-    for option in [widest, "--dev"] if is_dev else [widest]:
+def install(parts: dict[str, Part], options: argparse.Namespace) -> None:
+    needed = {part.setup or ("--test", "--ci", "--all")[part.tier] for part in parts.values()}
+    widest = max(needed, key=["--quick", "--test", "--ci", "--all"].index)
+    if options.leaves_jobs_to_ci:
+        widest = "--first"
+    for option in [widest, "--dev"] if options.dev else [widest]:
         if code := subprocess.call([ROOT / "scripts/setup", option]):
             sys.exit(code)
 
@@ -87,7 +90,7 @@ class Run:
         jobs = [] if self.options.prepare else list(part.jobs())
         if self.options.added and part.tier == Tier.FIRST:
             jobs = list(filter(is_left_to_ci, jobs))
-        elif self.options.tier == Tier.FIRST and not self.options.parts:
+        elif self.options.leaves_jobs_to_ci:
             self.left_to_ci += [job.name for job in jobs if is_left_to_ci(job)]
             jobs = [job for job in jobs if not is_left_to_ci(job)]
         jobs = list(map(self.durations.applied_to, jobs))
@@ -134,7 +137,7 @@ def main() -> int:
     if delay := os.environ.get("JETWAY_DELAY_MS"):
         print(f"The input of routers and commands is delayed by up to {delay} ms.")
     if not options.no_build and "JETWAY_IN_BUILD_ENV" not in os.environ:  # scripts/build-env has installed
-        install(parts, options.dev)
+        install(parts, options)
     run = Run(options)
     run.run(parts)
     print(f"\n{run.report.times(time.monotonic() - began)}\n\n{run.left_out(parts)}{run.report.summary()}")
