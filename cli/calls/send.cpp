@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "cli/calls/payload.h"
@@ -103,7 +104,14 @@ int send_one_way(client::Client& client, const OutgoingEnvelope& what, const bas
     warn_if_refused(client, what.reply_to, "no-route", "the answer may not reach " + what.reply_to);
     base::Error refusal;
     std::uint64_t refused = 0;
+    bool has_warned = false;
     client.set_events({.refused = [&](const base::Error& why) {
+        if (why.detail.starts_with("it has run, but ")) {  // a script must not send it again
+            if (!std::exchange(has_warned, true)) {
+                complain("warning: " + why.detail);
+            }
+            return;
+        }
         refusal = why;
         ++refused;
     }});

@@ -1,5 +1,6 @@
 // `jetway listen`, a service that prints what arrives, and `jetway serve`, one that answers.
 #include <CLI/CLI.hpp>
+#include <cstdio>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
@@ -62,20 +63,25 @@ int run_listen(const ListenOptions& options) {
                      .doing = "listening",
                      .time_limit = options.time_limit});
     std::uint64_t seen = 0;
+    bool is_done = false;
     return service.run([&](const envelope::EnvelopeView& view, std::uint64_t job) {
-        if (++seen > options.count && options.count != 0) {
-            service.client().refuse(job, {"no-instance", "the service ends"});
-            return;
-        }
-        if (!view.stream.empty()) {
-            --seen;
+        if (!is_done && !view.stream.empty()) {
             service.client().answer(job, no_streams("jetway listen"));
             return;
         }
-        service.client().skip(job);
-        print(line_of(view, options.json, service.client()));
-        if (seen == options.count) {
+        bool is_printed = false;
+        if (!is_done) {
+            print(line_of(view, options.json, service.client()));
+            is_printed = std::ferror(stdout) == 0;
+            is_done = !is_printed || ++seen == options.count;
+        }
+        if (is_done && !service.is_stopping()) {
             service.stop();
+        }
+        if (is_printed) {
+            service.client().skip(job);
+        } else {  // another instance can get it
+            service.client().refuse(job, {"no-instance", "the service ends"});
         }
     });
 }
@@ -84,7 +90,7 @@ int run_listen(const ListenOptions& options) {
 
 void add_listen(CLI::App& verb, Context& context) {
     verb.footer(
-        "Ctrl-C ends it. When the router restarts, it reconnects.\n"
+        "Ctrl-C or a failed write ends it. When the router restarts, it reconnects.\n"
         "With --json, `duplicate` marks an envelope that may have come before, and\n"
         "`callId` is the same in all copies of a call.\n\n"
         "Examples:\n"

@@ -356,6 +356,15 @@ class Errors(Behaviour):
                           for message in error.envelopes], [(1, "link-lost", True), (2, "link-lost", True)])
 
 
+class Commands(Behaviour):
+    def test_send_succeeds_if_only_the_answer_of_its_hairpin_fails(self):
+        (a,) = self.deploy({"a": {}})
+        self.world.process("stage", BINARY, "serve", "stage", "--echo", "--socket", a.socket)
+        self.await_instances(a, "stage", 1)
+        done = run_jetway("send", "stage", "x", "--reply-to", "absent", "--count", 20_000, socket=a.socket)
+        self.assertEqual(done.returncode, 0, done.stderr[-1000:])
+
+
 class ExitWithoutClose(Behaviour):
     def check_that_handled_messages_do_not_fail(self, text):
         (a,) = self.deploy({"a": {}})

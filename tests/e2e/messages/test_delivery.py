@@ -3,8 +3,10 @@
 import concurrent.futures
 import contextlib
 import json
+import os
 import signal
 import socket
+import subprocess
 import sys
 import threading
 
@@ -129,6 +131,21 @@ class Line(Programs, TestCase):
         self.serve()
         self.sender.flush(handled=True)
         self.assertEqual(self.runs, [(number, False) for number in range(5, 20)])
+
+    def test_a_listener_that_cannot_print_ends_and_leaves_the_messages_to_its_successor(self):
+        unread, closed_pipe = os.pipe()
+        os.close(unread)
+        with open(closed_pipe, "w") as pipe, open("/dev/full", "w") as full:
+            for name, output, exit_code in ("piped", pipe, 0), ("full", full, 1):
+                listener = self.world.stack.enter_context(subprocess.Popen(
+                    [BINARY, "listen", name, "--socket", self.last.socket], stdout=output, stderr=subprocess.DEVNULL))
+                self.world.stack.callback(listener.kill)
+                self.await_instances(self.first, name, 1)
+                self.sender.send_many(name, range(10))
+                self.assertEqual(listener.wait(TIMEOUT), exit_code)
+                self.serve(name)
+                self.sender.flush(handled=True)
+        self.assertEqual(self.runs, 2 * [(number, False) for number in range(10)])
 
     def test_the_first_example_of_the_guide(self):
         self.serve()
