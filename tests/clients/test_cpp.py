@@ -43,7 +43,7 @@ class Installed(TestCase):
         self.world.write("topics.cpp", re.search(r"^## Topics\n.*?^```cpp\n(.*?)^```$", guide, re.M | re.S)[1])
         self.call("cmake", "-B", "mine", "-DCMAKE_CXX_STANDARD=17", f"-DCMAKE_PREFIX_PATH={folder}/usr")
         self.call("cmake", "--build", "mine")
-        flags = self.call("pkg-config", "--cflags", "--libs", "usr/share/pkgconfig/jetway-compiled.pc").split()
+        flags = self.call("pkg-config", "--cflags", "--libs", *folder.glob("usr/lib*/**/jetway-compiled.pc")).split()
         self.call("c++", "-std=c++17", ROOT / "clients/cpp/examples/request.cpp", *flags, "-o", "mine/request")
 
         router, = self.world.routers(self.world.write("one.yml", "machines: {alpha: {}}\n"), ["alpha"])
