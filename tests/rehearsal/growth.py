@@ -14,7 +14,8 @@ LOG_KIB_A_MINUTE_MAX = 50
 # A router keeps its latest events in memory. That log takes about an hour to fill, and is left out of the memory here.
 EVENTS_KEPT = 4096
 EVENT_KIB = 0.5
-RELEASE_SECONDS = 22  # A router returns its unused buffers in two steps, which are 10 s apart.
+TRIM_SECONDS = 10  # A router returns its free memory so often.
+RELEASE_SECONDS = 2 * TRIM_SECONDS + 2  # Its unused buffers take two such steps.
 PROBE = """
 pid=$(systemctl show --value --property MainPID jetway)
 cat /proc/$pid/status
@@ -30,20 +31,30 @@ class Growth:
         self.rests: list[dict[str, int]] = []
         self._log_sizes: dict[str, int] = {}
 
+    def _measure(self, name):
+        text = self._mesh.systems[name].shell(PROBE)
+        memory, *rest = (int(re.search(rf"{key}:\s+(\d+)", text)[1]) for key in ("RssAnon", "Descriptors", "State"))
+        events = min(self._mesh.ask(name, "statistics")["events"], EVENTS_KEPT)
+        return [memory - round(events * EVENT_KIB), *rest]
+
     def sample(self):
         for name, samples in self._samples.items():
-            text = self._mesh.systems[name].shell(PROBE)
-            memory, *rest = (int(re.search(rf"{key}:\s+(\d+)", text)[1]) for key in ("RssAnon", "Descriptors", "State"))
-            events = min(self._mesh.ask(name, "statistics")["events"], EVENTS_KEPT)
-            samples.append([memory - round(events * EVENT_KIB), *rest])
+            samples.append(self._measure(name))
 
     def rest(self) -> None:
-        """Measures the memory between two maps, since their buffers take several times the slack."""
+        """Measures the memory between two maps, since their buffers take several times the slack.
+
+        The other loads go on, and fill the heap again after each trim. So the lowest value between two trims counts.
+        """
         for name in CALLERS:
             self._mesh.control("stop", name, "maps")
         time.sleep(RELEASE_SECONDS)
         self.sample()
-        self.rests.append({name: samples[-1][0] for name, samples in self._samples.items()})
+        lowest = {name: samples[-1][0] for name, samples in self._samples.items()}
+        for _ in range(TRIM_SECONDS):
+            time.sleep(1)
+            lowest = {name: min(memory, self._measure(name)[0]) for name, memory in lowest.items()}
+        self.rests.append(lowest)
 
     def resume(self) -> None:
         for name in CALLERS:
