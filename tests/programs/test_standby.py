@@ -110,6 +110,9 @@ class Standby(Square):
         self.start()
         self.register("c", "cache", 6379, "redis on_demotion=close")
         until(lambda: "cmdstat_role" in self.run_at("c", "redis-cli", "info", "commandstats"))
+        # Machine a may still have the `up` of the earlier check. Once it knows a later change, that is no longer so.
+        self.register("c", "speed", 6379, "tcp")
+        self.await_health("speed", c="up")
         self.await_health("cache", c="up")
         subscriber = self.world.process("subscriber", *self.net.inside("a"), "redis-cli", "-h", "cache",
                                         "subscribe", "news")
