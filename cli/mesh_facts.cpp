@@ -201,6 +201,14 @@ void warn_if_refused(client::Client& router, const std::string& destination, std
     }
 }
 
+void print_refusal(client::Client& router, const std::string& destination) {
+    const envelope::Json arguments = {{"destination", destination}, {"partial", true}};
+    const auto way = client::control(router, {"explain", arguments, {}}, std::chrono::seconds(1));
+    if (way && !console::text_at(*way, "code").empty()) {
+        complain(console::text_at(*way, "code") + ": " + console::text_at(*way, "message"));
+    }
+}
+
 void print_call_hint(client::Client& router, const std::string& destination,
                      std::string_view code) {
     constexpr base::Duration timeout = std::chrono::milliseconds(250);

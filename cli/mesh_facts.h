@@ -54,6 +54,9 @@ base::Result<void> clear_commanded_policy(client::Client& router, const std::str
 void warn_if_refused(client::Client& router, const std::string& destination, std::string_view code,
                      const std::string& warning);
 
+// Prints why the router would refuse a call to `destination` now, if it would.
+void print_refusal(client::Client& router, const std::string& destination);
+
 // After a call has failed with `code`, says what to try, if the router's services suggest anything.
 void print_call_hint(client::Client& router, const std::string& destination, std::string_view code);
 

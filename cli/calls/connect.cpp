@@ -14,6 +14,7 @@
 #include "base/progress_watch.h"
 #include "cli/calls/piping.h"
 #include "cli/find_router.h"
+#include "cli/mesh_facts.h"
 #include "cli/output.h"
 #include "cli/queued_output.h"
 #include "cli/verbs.h"
@@ -45,8 +46,7 @@ int run_connect(const ConnectOptions& options) {
     Piping piping(runtime, {.shows_progress = options.progress});
     std::optional<base::Result<void>> dialled;
     const client::ServiceDialler dialler(
-        runtime.loop(), std::move(access->router), std::move(access->options), options.service,
-        [&](auto service) {
+        runtime.loop(), access->router, access->options, options.service, [&](auto service) {
             dialled = service ? base::Result<void>() : service.error();
             if (service) {
                 piping.start(std::move(*service));  // the same read may hold the first bytes
@@ -54,7 +54,15 @@ int run_connect(const ConnectOptions& options) {
         });
     runtime.wait_until([&dialled] { return dialled.has_value(); }, base::never);
     if (!*dialled) {
-        return fail(about, dialled->error());
+        exit_code = fail(about, dialled->error());
+        if (dialled->error().code == "timeout") {  // the service's `wait` may be longer than ours
+            client::Client router(runtime, access->router, access->options);
+            if (runtime.wait_until([&] { return router.is_open(); },
+                                   runtime.now() + std::chrono::seconds(1))) {
+                print_refusal(router, options.service);
+            }
+        }
+        return exit_code;
     }
     std::optional<base::Error> broken = piping.run();
     if (const std::optional<base::Error> unwritten = piping.finish()) {

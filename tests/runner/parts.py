@@ -214,8 +214,8 @@ def released_tests():
         if job.name.startswith("tests/programs/") and os.geteuid() == 0:  # they and their routers write to /etc
             job.command = with_private_etc(job.command)
         listed = expected.get(job.name, {})
-        failing = {test: why for test, why in listed.items() if not why.startswith("It hangs")}
-        job.environment = {**job.environment, "JETWAY_HANGING_TESTS": " ".join(listed.keys() - failing.keys())}
+        failing = {test: why for test, why in listed.items() if not why.startswith(("It hangs", "It races"))}
+        job.environment = {**job.environment, "JETWAY_SKIPPED_TESTS": " ".join(listed.keys() - failing.keys())}
         yield dataclasses.replace(job, name=f"{LAST_RELEASE}: {job.name}", expected_failures=failing)
 
 

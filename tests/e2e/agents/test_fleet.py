@@ -44,7 +44,9 @@ class Fleet(FleetMesh):
         caller.wanted, caller.expected = True, (caller.wait(PATIENCE),)
         self.assertNotIn("no way for streams", caller.text())
         self.has_forgotten_all()
-        self.assertNotEqual(self.at("app", "connect", "web").returncode, 0)
+        refused = self.at("app", "connect", "web")
+        self.assertNotEqual(refused.returncode, 0)
+        self.assertIn("no-route", refused.stderr)
         until(lambda: "warning  app: 1 connection for web refused" in self.at("hub", "doctor").stdout, PATIENCE,
               "the finding", every=0.2)
 
