@@ -30,12 +30,15 @@ class Growth:
         self._samples = {name: [] for name in machines}
         self.rests: list[dict[str, int]] = []
         self._log_sizes: dict[str, int] = {}
+        self.memory_lines: list[str] = []  # every measurement, by the clock of the routers' logs
 
     def _measure(self, name):
         text = self._mesh.systems[name].shell(PROBE)
         memory, *rest = (int(re.search(rf"{key}:\s+(\d+)", text)[1]) for key in ("RssAnon", "Descriptors", "State"))
         events = min(self._mesh.ask(name, "statistics")["events"], EVENTS_KEPT)
-        return [memory - round(events * EVENT_KIB), *rest]
+        memory -= round(events * EVENT_KIB)
+        self.memory_lines.append(f"{time.monotonic():.1f} {name} {memory} KiB")
+        return [memory, *rest]
 
     def sample(self):
         for name, samples in self._samples.items():

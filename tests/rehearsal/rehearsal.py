@@ -149,6 +149,7 @@ def rehearse(stack, seconds, seed, only=(), outage_seconds_max=None, packages=No
         (folder / "troubles").write_text("\n".join(troubles))
         (folder / "messages").write_text("\n".join(ledger.fate_lines()))
         (folder / "faults").write_text("\n".join(map(repr, operations.faults)))
+        (folder / "memory").write_text("\n".join(growth.memory_lines))
         print(f"\nThe logs are in {folder}")
     return troubles
 
