@@ -15,6 +15,7 @@ import urllib.request
 
 from tests.fixtures.harness import SLOW, Client, TestCase, await_settled, free_addresses, run_jetway, time_limit, until
 from tests.fixtures.programs import prometheus
+from tests.fixtures.programs.metrics import metrics_of
 
 LINE = """\
 machines:
@@ -43,12 +44,6 @@ class UnixConnection(http.client.HTTPConnection):
         self.sock = socket.socket(socket.AF_UNIX)
         self.sock.settimeout(self.timeout)
         self.sock.connect(self.path)
-
-
-def metrics_of(text):
-    """The metrics as {sample: value}."""
-    return {line.rpartition(" ")[0]: float(line.rpartition(" ")[2])
-            for line in text.splitlines() if not line.startswith("#")}
 
 
 class Admin(TestCase):
