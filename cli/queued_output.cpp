@@ -1,7 +1,9 @@
 #include "cli/queued_output.h"
 
+#include <poll.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <string>
 
 #include "base/ensure.h"
@@ -26,8 +28,19 @@ void QueuedOutput::write(std::FILE* to, std::string_view text) {
         active_output->queue(to == stdout ? active_output->out_ : active_output->err_, text);
         return;
     }
-    std::fwrite(text.data(), 1, text.size(), to);
     std::fflush(to);
+    while (!text.empty()) {
+        pollfd output{.fd = ::fileno(to), .events = POLLOUT, .revents = 0};
+        if (const ssize_t count = ::write(output.fd, text.data(), text.size()); count >= 0) {
+            text.remove_prefix(static_cast<std::size_t>(count));
+        } else if (errno == EAGAIN) {  // another program may have made the pipe non-blocking
+            ::poll(&output, 1, -1);
+        } else if (errno != EINTR) {
+            std::fwrite(text.data(), 1, text.size(), to);  // fails too, and so sets ferror()
+            std::fflush(to);
+            return;
+        }
+    }
 }
 
 void QueuedOutput::queue(io::Output& to, std::string_view text) {

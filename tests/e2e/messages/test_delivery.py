@@ -147,6 +147,20 @@ class Line(Programs, TestCase):
                 self.sender.flush(handled=True)
         self.assertEqual(self.runs, 2 * [(number, False) for number in range(10)])
 
+    def test_a_listener_waits_for_the_reader_of_a_non_blocking_pipe(self):
+        reading, writing = os.pipe()
+        os.set_blocking(writing, False)
+        with open(writing, "w") as pipe:
+            listener = self.world.stack.enter_context(subprocess.Popen(
+                [BINARY, "listen", "store", "--count", "3", "--socket", self.last.socket], stdout=pipe,
+                stderr=subprocess.DEVNULL))
+        self.world.stack.callback(listener.kill)
+        self.await_instances(self.first, "store", 1)
+        self.sender.send_many("store", 3 * ["x" * 300_000])
+        with open(reading) as pipe:
+            self.assertEqual([line.count("x") for line in pipe], 3 * [300_000])
+        self.assertEqual(listener.wait(TIMEOUT), 0)
+
     def test_the_first_example_of_the_guide(self):
         self.serve()
         script = self.python(self.first, block_with("docs/calls.md", "def report"))
