@@ -15,7 +15,7 @@ LOG_KIB_A_MINUTE_MAX = 50
 EVENTS_KEPT = 4096
 EVENT_KIB = 0.5
 TRIM_SECONDS = 10  # A router returns its free memory so often.
-RELEASE_SECONDS = 2 * TRIM_SECONDS + 2  # Its unused buffers take two such steps.
+RELEASE_SECONDS = TRIM_SECONDS + 2
 PROBE = """
 pid=$(systemctl show --value --property MainPID jetway)
 cat /proc/$pid/status

@@ -161,6 +161,7 @@ void Loop::release_buffers() {
     state_->read_buffer.release();
     state_->decrypted.release();
     state_->decrypted_inner.release();
+    base::Bytes().swap(state_->spare_records);
 }
 
 std::size_t Loop::lingering() const {
@@ -184,7 +185,6 @@ std::span<std::uint8_t> ReadBuffer::space() {
             retired_.pop_front();
             if (oldest.use_count() == 1) {
                 current_ = std::move(oldest);
-                ++reused_;
             } else {
                 retired_.push_back(std::move(oldest));
             }
@@ -195,13 +195,6 @@ std::span<std::uint8_t> ReadBuffer::space() {
         current_ = std::make_shared<base::Bytes>(buffer_bytes);
     }
     return std::span(*current_).subspan(used_);
-}
-
-void ReadBuffer::release() {
-    const std::size_t needed = std::exchange(reused_, 0);
-    if (retired_.size() > needed) {
-        retired_.resize(needed);
-    }
 }
 
 void ReadBuffer::shown(std::size_t bytes) {

@@ -66,7 +66,7 @@ public:
     // connection, or lets it wait. `at` is where it listens.
     void on_no_files(std::function<void(const std::string& at)> callback);
 
-    // Frees the buffers for reading that weren't needed since the last call.
+    // Frees the spare buffers of its streams.
     void release_buffers();
 
     // The connections of Stream::end_with that haven't ended yet.

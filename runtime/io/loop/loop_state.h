@@ -24,8 +24,8 @@ class Linger;  // socket_stream.h
 //
 // A receiver that wants to keep the bytes keeps a copy of `owner()`. The next read then writes
 // behind them, or into another buffer if there is little space left. Buffers that are no longer
-// kept are used again, because fresh memory is slow. release() frees those that weren't needed
-// lately.
+// kept are used again, because fresh memory is slow. release() frees them, because they take turns:
+// even a light load would go on using all that a burst has left.
 class ReadBuffer {
 public:
     static constexpr std::size_t buffer_bytes = std::size_t{256} << 10U;
@@ -36,7 +36,7 @@ public:
     // Call it when a receiver has seen the first `bytes` of the space. It may have kept the owner.
     void shown(std::size_t bytes);
     const std::shared_ptr<base::Bytes>& owner() const { return current_; }
-    void release();
+    void release() { retired_.clear(); }
 
 private:
     static constexpr std::size_t most_retired = 64;
@@ -44,7 +44,6 @@ private:
     std::shared_ptr<base::Bytes> current_;
     std::size_t used_ = 0;
     std::deque<std::shared_ptr<base::Bytes>> retired_;  // full ones, the oldest first
-    std::size_t reused_ = 0;                            // how many since release()
 };
 
 struct LoopState {

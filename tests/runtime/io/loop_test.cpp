@@ -1,6 +1,8 @@
 #include <unistd.h>
 
+#include <algorithm>
 #include <csignal>
+#include <deque>
 
 #include "fixtures.h"
 #include "runtime/io/loop/loop_state.h"
@@ -148,6 +150,32 @@ TEST_CASE("a turn does not wait after a timer that was due already") {
 TEST_CASE("a loop that was stopped but never run can be destroyed") {
     Loop loop;
     loop.stop();
+}
+
+TEST_CASE("the read buffers of a burst are freed, also while reading goes on") {
+    Loop loop;
+    ReadBuffer& buffer = loop.state().read_buffer;
+    std::deque<std::shared_ptr<base::Bytes>> unacknowledged;
+    const auto read = [&] {
+        const std::size_t size = buffer.space().size();
+        unacknowledged.push_back(buffer.owner());
+        buffer.shown(size);
+    };
+    std::vector<std::weak_ptr<base::Bytes>> burst;
+    for (int i = 0; i < 20; ++i) {
+        read();
+        burst.push_back(unacknowledged.back());
+    }
+    const auto surviving = [&] {
+        return std::ranges::count(burst, false, &std::weak_ptr<base::Bytes>::expired);
+    };
+    for (int i = 0; i < 100; ++i) {
+        unacknowledged.erase(unacknowledged.begin(), unacknowledged.end() - 1);
+        read();
+    }
+    CHECK(surviving() == 20);
+    loop.release_buffers();
+    CHECK(surviving() == 2);
 }
 
 TEST_CASE("signals reach the loop") {
