@@ -14,6 +14,12 @@ namespace jetway::cli {
 
 namespace {
 
+base::Result<envelope::Json> explain(client::Client& router, const std::string& destination,
+                                     base::Duration timeout) {
+    const envelope::Json arguments = {{"destination", destination}, {"partial", true}};
+    return client::control(router, {"explain", arguments, {}}, timeout);
+}
+
 // Reads `offers render; calls archive, log-*`.
 envelope::Limits limits_of_text(std::string_view text) {
     envelope::Limits limits;
@@ -192,9 +198,7 @@ void warn_if_refused(client::Client& router, const std::string& destination, std
     if (destination.empty() || ::isatty(STDERR_FILENO) == 0) {
         return;
     }
-    const envelope::Json arguments = {{"destination", destination}, {"partial", true}};
-    const auto answer =
-        client::control(router, {"explain", arguments, {}}, std::chrono::seconds(1));
+    const auto answer = explain(router, destination, std::chrono::seconds(1));
     if (answer && console::text_at(*answer, "code") == code) {
         complain(console::printable("warning: " + warning + ": " +
                                     console::text_at(*answer, "message")));
@@ -202,8 +206,7 @@ void warn_if_refused(client::Client& router, const std::string& destination, std
 }
 
 void print_refusal(client::Client& router, const std::string& destination) {
-    const envelope::Json arguments = {{"destination", destination}, {"partial", true}};
-    const auto way = client::control(router, {"explain", arguments, {}}, std::chrono::seconds(1));
+    const auto way = explain(router, destination, std::chrono::seconds(1));
     if (way && !console::text_at(*way, "code").empty()) {
         complain(console::text_at(*way, "code") + ": " + console::text_at(*way, "message"));
     }
@@ -221,8 +224,7 @@ void print_call_hint(client::Client& router, const std::string& destination,
     }
     std::string hint = console::misspelling_hint(*services, destination);
     if (hint.empty() && code == "timeout") {
-        const envelope::Json arguments = {{"destination", destination}, {"partial", true}};
-        if (const auto way = client::control(router, {"explain", arguments, {}}, timeout)) {
+        if (const auto way = explain(router, destination, timeout)) {
             hint = console::busy_instance_hint(*services, destination,
                                                console::text_at(*way, "policy"));
         }

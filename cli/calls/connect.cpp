@@ -35,6 +35,16 @@ struct ConnectOptions {
     bool progress = false;
 };
 
+// The service's `wait` may be longer than our timeout, and then the router's refusal never arrives.
+void explain_timeout(client::Runtime& runtime, const RouterAccess& access,
+                     const std::string& service) {
+    client::Client router(runtime, access.router, access.options);
+    if (runtime.wait_until([&] { return router.is_open(); },
+                           runtime.now() + std::chrono::seconds(1))) {
+        print_refusal(router, service);
+    }
+}
+
 int run_connect(const ConnectOptions& options) {
     int exit_code = exit_yes;
     std::optional<RouterAccess> access = find_router(options.router, exit_code);
@@ -55,12 +65,8 @@ int run_connect(const ConnectOptions& options) {
     runtime.wait_until([&dialled] { return dialled.has_value(); }, base::never);
     if (!*dialled) {
         exit_code = fail(about, dialled->error());
-        if (dialled->error().code == "timeout") {  // the service's `wait` may be longer than ours
-            client::Client router(runtime, access->router, access->options);
-            if (runtime.wait_until([&] { return router.is_open(); },
-                                   runtime.now() + std::chrono::seconds(1))) {
-                print_refusal(router, options.service);
-            }
+        if (dialled->error().code == "timeout") {
+            explain_timeout(runtime, *access, options.service);
         }
         return exit_code;
     }
@@ -146,9 +152,12 @@ int run_forward(const ForwardOptions& options) {
     const io::Signals signals(runtime.loop(), {SIGINT, SIGTERM},
                               [&](int) { signalled_at = runtime.now(); });
     io::raise_most_open_files();
-    client::Forwards forwards(
-        runtime.loop(), *access, options.service,
-        [&](const base::Error& why) { fail("connection to " + options.service, why); });
+    bool has_timed_out = false;
+    client::Forwards forwards(runtime.loop(), *access, options.service,
+                              [&](const base::Error& why) {
+                                  fail("connection to " + options.service, why);
+                                  has_timed_out = has_timed_out || why.code == "timeout";
+                              });
     auto listener = io::Listener::open(
         runtime.loop(), *at,
         [&forwards](std::unique_ptr<io::Stream> program) { forwards.add(std::move(program)); });
@@ -156,7 +165,13 @@ int run_forward(const ForwardOptions& options) {
         return fail("forward to " + options.service, listener.error());
     }
     print("listening on " + (*listener)->bound().text() + " for " + options.service + "\n");
-    runtime.wait_until([&signalled_at] { return signalled_at != base::never; }, base::never);
+    while (signalled_at == base::never) {
+        runtime.wait_until([&] { return signalled_at != base::never || has_timed_out; },
+                           base::never);
+        if (std::exchange(has_timed_out, false)) {
+            explain_timeout(runtime, *access, options.service);
+        }
+    }
     listener->reset();
     return finish_uploads(runtime, forwards, signalled_at);
 }

@@ -44,10 +44,14 @@ class Fleet(FleetMesh):
         caller.wanted, caller.expected = True, (caller.wait(PATIENCE),)
         self.assertNotIn("no way for streams", caller.text())
         self.has_forgotten_all()
+        forward = self.world.process("forward", BINARY, "forward", 0, "web", "--socket", self.app.socket)
+        port = until(lambda: re.search(r"127\.0\.0\.1:(\d+)", forward.text()), what="the port")[1]
+        self.enterContext(socket.create_connection(("127.0.0.1", port)))
         refused = self.at("app", "connect", "web")
         self.assertNotEqual(refused.returncode, 0)
         self.assertIn("no-route", refused.stderr)
-        until(lambda: "warning  app: 1 connection for web refused" in self.at("hub", "doctor").stdout, PATIENCE,
+        until(lambda: "no-route" in forward.text(), PATIENCE, "the cause of the forwarded connection's end")
+        until(lambda: "warning  app: 2 connections for web refused" in self.at("hub", "doctor").stdout, PATIENCE,
               "the finding", every=0.2)
 
     def findings_after_an_abandoned_dial(self, seconds_late):
