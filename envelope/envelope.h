@@ -74,6 +74,9 @@ struct ErrorFields {
     friend bool operator==(const ErrorFields&, const ErrorFields&) = default;
 };
 
+// How the message begins if a hairpin's handler has finished, and only its answer is lost.
+inline constexpr std::string_view lost_answer_prefix = "it has run, but ";
+
 // Appends the map.
 void append_error(base::Bytes& to, const ErrorFields& error);
 

@@ -106,7 +106,7 @@ int send_one_way(client::Client& client, const OutgoingEnvelope& what, const bas
     std::uint64_t refused = 0;
     bool has_warned = false;
     client.set_events({.refused = [&](const base::Error& why) {
-        if (why.detail.starts_with("it has run, but ")) {  // a script must not send it again
+        if (why.detail.starts_with(envelope::lost_answer_prefix)) {  // a script must not resend it
             if (!std::exchange(has_warned, true)) {
                 complain("warning: " + why.detail);
             }

@@ -57,8 +57,8 @@ void Delivery::settle(const ReportTo& to, Fate fate, base::Instant now) {
     fate.first = to.number;
     if (to.kind == ReportTo::Kind::hairpin && fate.has_error()) {
         envelope::ErrorFields error = *fate.error;
-        error.message =
-            "it has run, but its answer has failed: " + error.code + ": " + error.message;
+        error.message = std::string(envelope::lost_answer_prefix) +
+                        "its answer has failed: " + error.code + ": " + error.message;
         error.code = refusal_code(Refusal::link_lost);
         error.is_not_run = false;
         error.has_begun = true;

@@ -302,14 +302,15 @@ void Inflows::restore_from(const Connection& client, const envelope::Progress::F
         envelope::Progress::Flow unfinished = report;
         unfinished.begun = 0;
         receivers_.apply(*flow, client, unfinished, now);
-        receipts_.record_all(*flow, share.take_finished(report),
-                             {.kind = Fate::Kind::failed,
-                              .error = envelope::shared_error(
-                                  {"link-lost",
-                                   "it has run, but the router that had its answer was killed",
-                                   options_.machine,
-                                   {}})},
-                             now);
+        receipts_.record_all(
+            *flow, share.take_finished(report),
+            {.kind = Fate::Kind::failed,
+             .error = envelope::shared_error({"link-lost",
+                                              std::string(envelope::lost_answer_prefix) +
+                                                  "the router that had its answer was killed",
+                                              options_.machine,
+                                              {}})},
+            now);
         for (auto& [first, run] : share.open) {
             run.wants_answer = true;
         }
