@@ -30,6 +30,8 @@ cmake --build build/release/clients/cpp
 def main(commit, folder):
     shutil.rmtree(folder, ignore_errors=True)
     releases.unpack(commit, folder)
+    if (races := releases.ROOT / "tests/compat" / commit / "test-races.diff").exists():
+        subprocess.run(["patch", "--silent", "--strip=1", "--input", races], cwd=folder, check=True)
     for library in LIBRARIES:
         shutil.rmtree(folder / library)
         shutil.copytree(releases.ROOT / library, folder / library)
