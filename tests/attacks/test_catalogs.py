@@ -2,6 +2,7 @@
 machine with very many services, and a neighbour that announces false catalogs of other machines."""
 
 import contextlib
+import itertools
 import threading
 import time
 import unittest
@@ -72,14 +73,29 @@ def attach_more(socket):
     return "it was accepted"
 
 
-def attach_and_detach(socket):
-    """Attaches 12,000 services, and then attaches and detaches one more without a pause."""
+def attach_many(socket):
+    """Attaches 12,000 services, which take 480 KB of the catalog. Returns their clients."""
     clients = [Client(socket, timeout=30) for _ in range(3)]
     for first, client in enumerate(clients):
         client.attach(*(f"many-{first}-{number}" for number in range(4000)), timeout=30)
+    return clients
+
+
+def attach_and_detach(socket):
+    """Attaches and detaches one service without a pause. These changes travel as patches."""
+    clients = attach_many(socket)
     while True:
         clients[0].attach("restless", timeout=30)
         clients[0].detach("restless", timeout=30)
+
+
+def replace_long_services(socket):
+    """Replaces 96 KB of services without a pause. That is too long for a patch, so whole catalogs travel."""
+    clients = attach_many(socket)
+    clients[0].attach(*greedy_services(0, 3), timeout=30)
+    for first in itertools.count(0, 3):
+        clients[0].attach(*greedy_services(first + 3, 3), timeout=30)
+        clients[0].detach(*(service["name"] for service in greedy_services(first, 3)), timeout=30)
 
 
 class Share(Mesh):
@@ -110,14 +126,21 @@ class Share(Mesh):
 
 class Pace(Mesh):
     def test_a_user_who_changes_services_all_the_time_takes_a_small_share_of_a_link(self):
+        self.assert_small_share(attach_and_detach, "sent", 10)
+
+    def test_a_user_whose_changes_are_too_long_for_patches_takes_a_small_share_as_well(self):
+        self.assert_small_share(replace_long_services, "bytesAnnounced", 3_000_000)
+
+    def assert_small_share(self, attack, counter, growth):
+        """Measures until a's gossip counter has grown by so much."""
         a, b = self.start("a", "b")
-        with Attack(attach_and_detach, a.socket):
+        with Attack(attack, a.socket):
             until(lambda: self.known(b) >= 12_000, 60, what="the attacker's services")
-            began, before = time.monotonic(), a.ask("status")["gossip"]["bytesAnnounced"]
-            until(lambda: a.ask("status")["gossip"]["bytesAnnounced"] > before + 1_000_000, 30, "a megabyte of catalogs")
+            began, before = time.monotonic(), a.ask("status")["gossip"]
+            until(lambda: a.ask("status")["gossip"][counter] >= before[counter] + growth, 30, f"{growth} more {counter}")
             self.world.serve(a, "honest")
             until(lambda: b.client().request("honest", 7).data == 7, what="a service that is attached meanwhile")
-            announced = a.ask("status")["gossip"]["bytesAnnounced"] - before
+            announced = a.ask("status")["gossip"]["bytesAnnounced"] - before["bytesAnnounced"]
             self.assertGreater(announced, 0)
             self.assertLess(announced, 1e6 * (time.monotonic() - began + 1))
         for router in (a, b):
