@@ -64,9 +64,10 @@ def run_maps(world: World, socket: Path, *options: str) -> list[str]:
 
 def run_map_of_folders(world: World, socket: Path, *options: str, dpi: int = 300) -> list[str]:
     worker = world.process("pages", BINARY, "serve", "pages", "--files", "--exec", PAGES, "--socket", socket)
+    until(lambda: "serving as" in worker.text(), 30, "the worker")
     printed = run_map(socket, "pages", world.folder / "map/in/tree", "--out", world.folder / "map/folders",
                       "--folders", "--header", f"dpi={dpi}", *options)
-    assert worker.end() is None
+    assert (fault := worker.end()) is None, fault
     return printed
 
 
@@ -113,7 +114,7 @@ def use_confined_members(mesh: Mesh) -> None:
     for name in MAP_FILES:
         world.write(f"map/in/{name}", f"{name}\n")
     run_maps(world, mesh.socket("hub"))
-    assert agent.end() is None
+    assert (fault := agent.end()) is None, fault
     mesh.output("hub", "policy", "pages", "pool")
     run_map_of_folders(world, mesh.socket("hub"))
     save_attributes(world.folder)
@@ -152,7 +153,7 @@ def use(mesh: Mesh) -> None:
     token = world.write("fleet.token", mesh.invite("gpu-*", "--role", "gpu", "--ephemeral", "--uses", 3))
     agent = world.process("agent", BINARY, "agent", "--token-file", token, "--state", world.folder / "rented")
     until(lambda: "connected as" in agent.text(), 30, "the agent")
-    assert agent.end() is None
+    assert (fault := agent.end()) is None, fault
 
     add_standby(mesh)  # after `revoke`, because a revocation doesn't expire in a mesh with a standby
     shutil.copytree(mesh.file("hub").parent / "state/certs", world.folder / "backup")

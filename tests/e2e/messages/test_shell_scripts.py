@@ -55,3 +55,9 @@ class ShellScripts(TestCase):
     def test_reply_to_offers_only_addresses_that_it_takes(self):
         done = run_jetway("send", "work", "x", "--reply-to", "a b", socket=self.world.folder / "none")
         self.assertIn("expected service or service@machine, not", done.stderr)
+
+    def test_a_worker_that_is_stopped_while_it_starts_ends_with_0(self):
+        self.start("cat")
+        for socket in (self.gpu.socket, self.world.folder / "absent.sock") * 10:
+            worker = self.world.process("brief", BINARY, "serve", "brief", "--exec", "cat", "--socket", socket)
+            self.assertIsNone(worker.end())
