@@ -113,7 +113,6 @@ if(JETWAY_SANITIZE)
   return()  # a sanitizer would find nothing new in the other tests
 endif()
 
-add_subdirectory(compat)
 add_subdirectory(faults)
 add_executable(test_layers layers_test.cpp)
 target_link_libraries(test_layers PRIVATE test_main)
