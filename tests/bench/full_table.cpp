@@ -13,7 +13,7 @@
 #include "envelope/announce.h"
 #include "gossip/gossip.h"
 #include "router/table/route_table.h"
-#include "tests/envelope/catalogs.h"
+#include "tests/unit/envelope/catalogs.h"
 
 namespace jetway::bench {
 

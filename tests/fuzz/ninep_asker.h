@@ -9,7 +9,7 @@
 #include "base/ensure.h"
 #include "protocols/ninep/message.h"
 #include "tests/fuzz/input.h"
-#include "tests/protocols/ninep/wire.h"
+#include "tests/unit/protocols/ninep/wire.h"
 
 namespace jetway::fuzz {
 

@@ -5,11 +5,11 @@
 
 #include "faces/mounts/mount.h"
 #include "protocols/ninep/session.h"
-#include "tests/faces/mounts/fake_server.h"
+#include "tests/unit/faces/mounts/fake_server.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/ninep_asker.h"
 #include "tests/fuzz/targets.h"
-#include "tests/protocols/ninep/fake_tree.h"
+#include "tests/unit/protocols/ninep/fake_tree.h"
 
 namespace jetway::fuzz {
 

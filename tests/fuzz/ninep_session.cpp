@@ -4,8 +4,8 @@
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/ninep_asker.h"
 #include "tests/fuzz/targets.h"
-#include "tests/protocols/ninep/fake_tree.h"
-#include "tests/protocols/ninep/wire.h"
+#include "tests/unit/protocols/ninep/fake_tree.h"
+#include "tests/unit/protocols/ninep/wire.h"
 
 namespace jetway::fuzz {
 

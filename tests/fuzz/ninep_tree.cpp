@@ -1,6 +1,6 @@
 // The /svc tree of a router. A client sends requests in any order. Services come and go, answer,
 // refuse or stay silent, and events are sent to those who follow them.
-#include "tests/faces/svc/mesh.h"
+#include "tests/unit/faces/svc/mesh.h"
 #include "tests/fuzz/input.h"
 #include "tests/fuzz/ninep_asker.h"
 #include "tests/fuzz/targets.h"

@@ -39,12 +39,12 @@ def program(preset: str = "release") -> list[Job]:
 
 def drivers(preset: str) -> list[Job]:
     """The C++ programs that tests run beside real routers."""
-    folders = "tests/faults/all", "clients/embedded/all", "jetway-conformance"
+    folders = "tests/system/faults/all", "clients/embedded/all", "jetway-conformance"
     return [*program(preset), in_background(targets(preset, "test drivers", *folders))]
 
 
 def released_programs(preset: str) -> list[Job]:
-    return [configuration(preset), in_background(targets(preset, "programs for earlier releases", "tests/compat/all"))]
+    return [configuration(preset), in_background(targets(preset, "programs for earlier releases", "tests/system/compat/all"))]
 
 
 def units(preset: str) -> list[Job]:
@@ -74,4 +74,4 @@ BENCHMARKS = [*program(), in_background(targets("release", "benchmarks", "tests/
 STATIC = [*program(), in_background(targets("release", "static file", "jetway_static"))]
 STATIC_ARM64 = build("static file for arm64", "scripts/build-arm64", "jetway_static")
 TESTS_OF_LAST_RELEASE = build(
-    "released tests", sys.executable, "-Bm", "tests.compat.released_tests", LAST_RELEASE, RELEASED_TESTS)
+    "released tests", sys.executable, "-Bm", "tests.system.compat.released_tests", LAST_RELEASE, RELEASED_TESTS)

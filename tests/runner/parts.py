@@ -15,31 +15,31 @@ from jobs import HERE, HOUR, ROOT, Job, in_background
 from tiers import Tier
 
 # The time limit of each test in these folders, in seconds. They compile, install or start containers.
-LIMITS = {"tests/clients": 600, "tests/go": 600, "tests/cluster": 900, "tests/kubernetes": 900, "tests/packages": HOUR,
-          "tests/model_servers": 1500}
+LIMITS = {"tests/system/clients": 600, "tests/system/go": 600, "tests/system/cluster": 900, "tests/system/kubernetes": 900, "tests/system/packages": HOUR,
+          "tests/system/model_servers": 1500}
 # Each of these fills two cores.
 ALONE = {
-    "tests/attacks/test_all_at_once.py",
-    "tests/e2e/agents/test_fleet_churn.py",
-    "tests/e2e/jobs/test_operations_faults.py",
-    "tests/faults/test_discovery.py",
+    "tests/system/attacks/test_all_at_once.py",
+    "tests/system/e2e/agents/test_fleet_churn.py",
+    "tests/system/e2e/jobs/test_operations_faults.py",
+    "tests/system/faults/test_discovery.py",
 }
 ALONE_IN_LONG_RUN = {
-    "tests/e2e/jobs/test_operations_released.py",
-    "tests/faults/test_crowd.py",
-    "tests/faults/test_slow_service.py",
-    "tests/programs/test_beside_streams.py",
-    "tests/programs/test_web_page.py",
+    "tests/system/e2e/jobs/test_operations_released.py",
+    "tests/system/faults/test_crowd.py",
+    "tests/system/faults/test_slow_service.py",
+    "tests/system/programs/test_beside_streams.py",
+    "tests/system/programs/test_web_page.py",
 }
 # These run again in the harness's second mode: see tests/fixtures/joined_mode.py.
 JOINED_SUITES = {
-    "tests/e2e": """client line document streams stream_resets calls names http_services instances registration
+    "tests/system/e2e": """client line document streams stream_resets calls names http_services instances registration
         decisions drain checks service_metrics ledger views""",
-    "tests/programs": "http_rules names programs restarts",
+    "tests/system/programs": "http_rules names programs restarts",
 }
 
 
-# The oldest and the newest Python, and the ways to configure asyncio: see tests/pythons/runtime.py.
+# The oldest and the newest Python, and the ways to configure asyncio: see tests/system/pythons/runtime.py.
 PYTHON_RUNTIMES = ("3.9", "3.9+uvloop", "3.14+eager+debug", "3.14+uvloop+eager", "3.15")
 
 
@@ -98,11 +98,11 @@ def node_job(file, root=ROOT, preset="release"):
 def clients(root=ROOT, preset="release"):
     yield from (node_job(file, root, preset) for file in sorted(root.glob("clients/js/test/*.test.*js")))
     yield from python_files("clients/python/tests", root=root, preset=preset, PYTHONPATH=str(root / "clients/python"))
-    yield from python_files("tests/clients", root=root, preset=preset)
+    yield from python_files("tests/system/clients", root=root, preset=preset)
 
 
 def in_runtime(runtime: str, job: Job) -> Job:
-    command = [sys.executable, "-B", ROOT / "tests/pythons/runtime.py", runtime, "python", *job.command[1:]]
+    command = [sys.executable, "-B", ROOT / "tests/system/pythons/runtime.py", runtime, "python", *job.command[1:]]
     return dataclasses.replace(job, name=f"{job.name} in Python {runtime}", command=command)
 
 
@@ -142,11 +142,11 @@ def first_seeds(tier: Tier) -> list[Job]:
 
 def sanitizers():
     yield from units("asan")
-    yield python_job("tests/sim", "compare_builds.py", 600, "asan")
-    yield from python_files("tests/e2e", "test*.py" if is_long_run() else "test_hostile.py", limit=300, preset="asan")
+    yield python_job("tests/unit/sim", "compare_builds.py", 600, "asan")
+    yield from python_files("tests/system/e2e", "test*.py" if is_long_run() else "test_hostile.py", limit=300, preset="asan")
     if is_long_run():
         for file in ("test_http_rules.py", "test_sites.py", "test_addresses.py", "test_ingress_traces.py"):
-            yield from python_files("tests/programs", file, limit=300, preset="asan")
+            yield from python_files("tests/system/programs", file, limit=300, preset="asan")
 
 
 def joined(preset="release"):
@@ -157,26 +157,26 @@ def joined(preset="release"):
 
 
 def static() -> Iterator[Job]:
-    yield python_job("tests/packages", "static_file.py", 900)
+    yield python_job("tests/system/packages", "static_file.py", 900)
     for job in joined():
         job.environment["JETWAY"] += "-static"
         yield dataclasses.replace(job, name=f"{job.name}, static")
 
 
 def qemu():
-    return [python_job("tests/ninep", file, 600, JETWAY_QEMU="1") for file in ("test_shell.py", "test_outside.py")]
+    return [python_job("tests/system/ninep", file, 600, JETWAY_QEMU="1") for file in ("test_shell.py", "test_outside.py")]
 
 
 def mixed_mesh(*releases: str) -> Iterator[Job]:
-    files = [("tests/compat", "test_mixed_mesh.py"), ("tests/e2e/jobs", "test_operations_released.py"),
-             ("tests/compat", "test_files_at_limits.py")]
+    files = [("tests/system/compat", "test_mixed_mesh.py"), ("tests/system/e2e/jobs", "test_operations_released.py"),
+             ("tests/system/compat", "test_files_at_limits.py")]
     if "cf4f0be4" in releases:
-        files += [("tests/compat", "test_mixed_backlog.py"), ("tests/compat", "test_mixed_topics.py"),
-                  ("tests/compat", "test_mixed_direct.py"), ("tests/compat", "test_mixed_pools.py")]
+        files += [("tests/system/compat", "test_mixed_backlog.py"), ("tests/system/compat", "test_mixed_topics.py"),
+                  ("tests/system/compat", "test_mixed_direct.py"), ("tests/system/compat", "test_mixed_pools.py")]
     if "faf240de" in releases:
-        files += [("tests/compat", "test_mixed_confinement.py"), ("tests/compat", "test_mixed_standby.py")]
+        files += [("tests/system/compat", "test_mixed_confinement.py"), ("tests/system/compat", "test_mixed_standby.py")]
     if "ef14ef45" in releases:
-        files += [("tests/compat", "test_mixed_revocations.py"), ("tests/compat", "test_released_tokens.py")]
+        files += [("tests/system/compat", "test_mixed_revocations.py"), ("tests/system/compat", "test_released_tokens.py")]
     for folder, file in files:
         job = python_job(folder, file, 300, JETWAY_BUILD_RELEASED=" ".join(releases))
         yield dataclasses.replace(job, name=f"{job.name} with {', '.join(releases)}")
@@ -205,13 +205,13 @@ def released_tests():
     root = RELEASED_TESTS
     jobs = [*clients(root), *conformance(root)]
     jobs.append(Job("C++ client", ["build/release/clients/cpp/tests/jetway-client-tests"], counts.cpp, folder=root))
-    for folder in ("tests/e2e", "tests/ninep", "tests/programs"):
+    for folder in ("tests/system/e2e", "tests/system/ninep", "tests/system/programs"):
         jobs += python_files(folder, root=root)
-    expected = tomllib.loads((ROOT / "tests/compat/expected_failures.toml").read_text())
+    expected = tomllib.loads((ROOT / "tests/system/compat/expected_failures.toml").read_text())
     if unknown := set(expected) - {job.name for job in jobs}:
         sys.exit(f"test: expected_failures.toml names {', '.join(unknown)}, which {LAST_RELEASE} doesn't have")
     for job in jobs:
-        if job.name.startswith("tests/programs/") and os.geteuid() == 0:  # they and their routers write to /etc
+        if job.name.startswith("tests/system/programs/") and os.geteuid() == 0:  # they and their routers write to /etc
             job.command = with_private_etc(job.command)
         listed = expected.get(job.name, {})
         failing = {test: why for test, why in listed.items() if not why.startswith(("It hangs", "It races"))}
@@ -264,7 +264,7 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
         "runner": Part(folder("runner"), [], Tier.CI, setup="--test"),
         "sanitized-parsers": Part(lambda: units("asan", f"({'|'.join(builds.PARSERS)})"), builds.SANITIZED_PARSERS,
                                   Tier.CI),
-        "package-check": Part(one(python_job("tests/packages", "short_check.py")), builds.STATIC, Tier.CI),
+        "package-check": Part(one(python_job("tests/system/packages", "short_check.py")), builds.STATIC, Tier.CI),
         "costs": Part(one(costs), builds.COSTS, Tier.CI),
         "clang-tidy": Part(clang_tidy, [builds.build("lint configuration", "cmake", "--preset", "lint")], Tier.CI),
         "lint-batches": Part(lint_batches, [], Tier.CI),
@@ -281,13 +281,13 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
         "released-tests": Part(released_tests, [*builds.drivers("release"), builds.TESTS_OF_LAST_RELEASE], Tier.ALL,
                                mostly_waits=True),
         "qemu": Part(qemu, optimized, Tier.ALL),
-        "cluster": Part(one(python_job("tests/cluster")), builds.CLUSTER, Tier.ALL),  # the files share a Docker engine
-        "kubernetes": Part(one(python_job("tests/kubernetes")), builds.STATIC, Tier.ALL),
-        "model-servers": Part(one(python_job("tests/model_servers")), optimized, Tier.ALL, setup="--test"),
-        "packages": Part(one(python_job("tests/packages")), [*builds.STATIC, last, *older[:4]], Tier.ALL),
+        "cluster": Part(one(python_job("tests/system/cluster")), builds.CLUSTER, Tier.ALL),  # the files share a Docker engine
+        "kubernetes": Part(one(python_job("tests/system/kubernetes")), builds.STATIC, Tier.ALL),
+        "model-servers": Part(one(python_job("tests/system/model_servers")), optimized, Tier.ALL, setup="--test"),
+        "packages": Part(one(python_job("tests/system/packages")), [*builds.STATIC, last, *older[:4]], Tier.ALL),
         "static": Part(static, [*builds.STATIC, builds.STATIC_ARM64], Tier.ALL, mostly_waits=True),
         "arm64": Part(one(Job("arm64", ["scripts/test-arm64"], timeout=3 * HOUR)), [], Tier.ALL),
         "fuzz": Part(one(Job("fuzz targets", ["scripts/fuzz", "0"], timeout=3 * HOUR)), [], Tier.ALL),
-        "build-env": Part(one(python_job("tests/packages", "from_empty_clone.py", 3 * HOUR)), [], Tier.ALL),
+        "build-env": Part(one(python_job("tests/system/packages", "from_empty_clone.py", 3 * HOUR)), [], Tier.ALL),
         "soak": Part(soak, builds.BENCHMARKS, Tier.ALL),
     }

@@ -12,7 +12,7 @@ FOLDERS_OF_PARTS = ("faults", "attacks", "compat", "clients", "go", "runner", "c
 
 
 def unit_tests(path: Path, preset: str) -> Part | None:
-    """The tests of router/jobs/job_wire.cpp are in tests/router/jobs, or else in the nearest folder above it."""
+    """The tests of router/jobs/job_wire.cpp are in tests/unit/router/jobs, or else in the nearest folder above it."""
     mirrored = path if path.parts[0] == "tests" else "tests" / path
     folders = [folder for folder in (mirrored, *mirrored.parents) if len(folder.parts) > 1]
     folder = next((folder for folder in folders if any((ROOT / folder).glob("*_test.cpp"))), None)

@@ -78,7 +78,7 @@ class WatchedSuite(unittest.TestSuite):
             if self.result.shouldStop:
                 return
             if test.id() in os.environ.get("JETWAY_SKIPPED_TESTS", "").split():
-                self.result.addSkip(test, "it would hang or race: see tests/compat/expected_failures.toml")
+                self.result.addSkip(test, "it would hang or race: see tests/system/compat/expected_failures.toml")
                 continue
             self.current = test
             start_watchdog(test.id(), max(self.limit, declared_limit(test)), self.result)

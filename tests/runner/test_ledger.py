@@ -2,9 +2,9 @@
 
 import unittest
 
-from tests.rehearsal.layout import SLOTS
-from tests.rehearsal.ledger import Ledger
-from tests.rehearsal.predictions import KILL, POWER_LOSS, SILENCE, Fault
+from tests.system.rehearsal.layout import SLOTS
+from tests.system.rehearsal.ledger import Ledger
+from tests.system.rehearsal.predictions import KILL, POWER_LOSS, SILENCE, Fault
 
 SILENT = ["it was lost silently"]
 

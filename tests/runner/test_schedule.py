@@ -17,7 +17,7 @@ from tiers import LEFT_TO_CI, Tier, is_left_to_ci
 
 CPP_SAMPLE = """
 #include <ctime>
-#include "tests/watchdog.h"
+#include "tests/unit/watchdog.h"
 int main(int, char** arguments) {
     jetway::watchdog::start("sample", 3);
     while (std::clock() < std::atof(arguments[1]) * CLOCKS_PER_SEC) {}
@@ -100,7 +100,7 @@ class Choice(unittest.TestCase):
 
     def test_the_first_tier_has_tests_of_each_group(self):
         folders = {(ROOT / job.name).parent for job in self.jobs(Tier.FIRST) if not is_left_to_ci(job)}
-        self.assertLessEqual({file.parent for file in ROOT.glob("tests/e2e/*/test_*.py")}, folders)
+        self.assertLessEqual({file.parent for file in ROOT.glob("tests/system/e2e/*/test_*.py")}, folders)
 
     def test_a_path_chooses_its_tests(self):
         def part(word):
@@ -108,11 +108,11 @@ class Choice(unittest.TestCase):
 
         for word, target in (
             ("router/jobs/job_wire.cpp", "units-router-jobs"),
-            ("tests/gossip", "units-gossip"),
+            ("tests/unit/gossip", "units-gossip"),
             ("cli/agent/", "units-cli"),
         ):
             self.assertIn(target, part(word).builds[-1].command)
-        file = "tests/e2e/jobs/test_pools.py"
+        file = "tests/system/e2e/jobs/test_pools.py"
         self.assertEqual(names(part(file).jobs()), [f"{file} with dev"])
         self.assertEqual([part(word) for word in ("docs", "router/absent", "/etc", ".")], [None] * 4)
 

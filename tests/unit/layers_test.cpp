@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/root.h"
+#include "tests/unit/root.h"
 
 namespace {
 

@@ -2,6 +2,6 @@
 #define DOCTEST_CONFIG_IMPLEMENT_WITH_MAIN
 #include <doctest/doctest.h>
 
-#include "tests/doctest_listener.h"
+#include "tests/unit/doctest_listener.h"
 
 REGISTER_LISTENER("watchdog", 0, jetway::watchdog::Listener);

@@ -1,4 +1,4 @@
-// The deprecated `Jetway` class, with a made-up router. tests/compat runs it with a real one.
+// The deprecated `Jetway` class, with a made-up router. tests/system/compat runs it with a real one.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

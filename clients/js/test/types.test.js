@@ -17,10 +17,10 @@ const ours = fileURLToPath(new URL("..", import.meta.url));
 // None of them may import jetway-client/0.5, which would declare its members for all the others.
 const PROGRAMS = {
   "example.mts": "examples/service.js",
-  "documented.mts": "../../tests/clients/typed/documented.mts",
-  "subclasses.mts": "../../tests/clients/typed/subclasses.mts",
-  "created.mts": "../../tests/clients/typed/created.mts",
-  "earlier.mts": "../../tests/compat/178577a/client_types.mts",
+  "documented.mts": "../../tests/system/clients/typed/documented.mts",
+  "subclasses.mts": "../../tests/system/clients/typed/subclasses.mts",
+  "created.mts": "../../tests/system/clients/typed/created.mts",
+  "earlier.mts": "../../tests/system/compat/178577a/client_types.mts",
 };
 
 function membersOf(object) {

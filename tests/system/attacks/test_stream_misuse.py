@@ -5,7 +5,7 @@ import socket
 import threading
 import unittest
 
-from tests.attacks.test_places import Siege
+from tests.system.attacks.test_places import Siege
 from tests.fixtures.harness import SLOW, TestCase, free_addresses, run_jetway, until
 from tests.fixtures.peers.attacker import NOBODY, Attack, open_to_everybody
 

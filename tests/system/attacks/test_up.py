@@ -8,7 +8,7 @@ import unittest
 
 from tests.fixtures.harness import BINARY, TestCase, on_loopback, until
 
-DEPLOYMENT = on_loopback((pathlib.Path(__file__).parents[2] / "deploy" / "line.yml").read_text())
+DEPLOYMENT = on_loopback((pathlib.Path(__file__).parents[3] / "deploy" / "line.yml").read_text())
 
 
 def processes():

@@ -8,7 +8,7 @@ import sys
 import tempfile
 import unittest
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+ROOT = pathlib.Path(__file__).resolve().parents[3]
 PAGES = [*ROOT.glob("README.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("clients/**/README.md")]
 
 # Examples that aren't whole programs rely on these definitions.
@@ -43,7 +43,7 @@ class Types(unittest.TestCase):
                 pathlib.Path(folder, name).write_text(code)
             done = subprocess.run(
                 [sys.executable, "-m", "mypy", "--config-file", ROOT / "clients/python/pyproject.toml", "--strict"]
-                + [*programs, ROOT / "tests/clients/typed/documented.py"],
+                + [*programs, ROOT / "tests/system/clients/typed/documented.py"],
                 cwd=folder,
                 env={**os.environ, "MYPYPATH": str(ROOT / "clients/python")},
                 capture_output=True,

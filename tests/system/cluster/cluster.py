@@ -11,7 +11,7 @@ from tests.fixtures.systems import engine as engines
 from tests.fixtures.systems.engine import BINARY, PREFIX, ROOT, Unusable, run
 
 COMPOSE = ROOT / "deploy" / "compose"
-NUMBERED = pathlib.Path(os.environ.get("JETWAY_NUMBERED", BINARY.parents[1] / "tests" / "faults" / "jetway-numbered"))
+NUMBERED = pathlib.Path(os.environ.get("JETWAY_NUMBERED", BINARY.parents[1] / "tests/system/faults/jetway-numbered"))
 
 
 class Cluster:

@@ -8,8 +8,8 @@ import subprocess
 import threading
 import time
 
-from tests.cluster.cluster import COMPOSE, NUMBERED, Cluster, Machines
-from tests.cluster.load import Load
+from tests.system.cluster.cluster import COMPOSE, NUMBERED, Cluster, Machines
+from tests.system.cluster.load import Load
 from tests.fixtures.systems.engine import FAKETIME, until
 
 LETTERS = "abcde"

@@ -88,7 +88,7 @@ class Asker(threading.Thread):
             if self._ending.is_set():
                 break
             now, waiter = time.monotonic(), asyncio.get_running_loop().create_future()
-            payload = struct.pack(">QQ", len(self.requests) + 1, time.monotonic_ns())  # format: tests/faults/numbered.h
+            payload = struct.pack(">QQ", len(self.requests) + 1, time.monotonic_ns())  # format: tests/system/faults/numbered.h
             call = core.request(destination, payload, None, now, now + TIMEOUT, waiter)
             self._known[call.number] = request = Request(self.machine, destination, call.number, due, client.address)
             self.requests.append(request)

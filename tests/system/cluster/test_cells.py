@@ -5,7 +5,7 @@ import os
 import shutil
 import unittest
 
-from tests.cluster.cluster import COMPOSE, Cluster, TestCase
+from tests.system.cluster.cluster import COMPOSE, Cluster, TestCase
 from tests.fixtures.systems.engine import run, until
 
 

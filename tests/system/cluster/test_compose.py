@@ -2,7 +2,7 @@
 
 import unittest
 
-from tests.cluster.cluster import Cluster, TestCase
+from tests.system.cluster.cluster import Cluster, TestCase
 from tests.fixtures import pages
 from tests.fixtures.systems.engine import PREFIX, ROOT, run, until
 

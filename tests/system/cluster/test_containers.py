@@ -14,7 +14,7 @@ import threading
 import time
 import unittest
 
-from tests.cluster.cluster import TestCase
+from tests.system.cluster.cluster import TestCase
 from tests.fixtures.harness import Client
 from tests.fixtures.systems.engine import BASE, BINARY, until
 

@@ -7,7 +7,7 @@ import shutil
 import subprocess
 import unittest
 
-from tests.cluster.cluster import COMPOSE, TestCase
+from tests.system.cluster.cluster import COMPOSE, TestCase
 from tests.fixtures.systems.engine import CACHE, PREFIX, run
 
 COMPOSE_VERSION, BUILDX_VERSION = "5.5.1", "0.34.1"

@@ -4,7 +4,7 @@ import re
 import time
 import unittest
 
-from tests.cluster.cluster import COMPOSE, TestCase
+from tests.system.cluster.cluster import COMPOSE, TestCase
 from tests.fixtures.systems.engine import until
 
 MEGABYTE = 1_000_000

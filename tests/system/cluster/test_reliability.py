@@ -10,10 +10,10 @@ import re
 import time
 import unittest
 
-from tests.cluster import five
-from tests.cluster import load
-from tests.cluster.cluster import TestCase
-from tests.cluster.five import FAKETIME, MACHINES, Five, pause_for
+from tests.system.cluster import five
+from tests.system.cluster import load
+from tests.system.cluster.cluster import TestCase
+from tests.system.cluster.five import FAKETIME, MACHINES, Five, pause_for
 from tests.fixtures.systems.engine import ROOT, until
 
 COLUMNS = ("requests", "answered", "refused:", "unanswered:", "twice", "slowest", "rerouting", "recovery", "links up")

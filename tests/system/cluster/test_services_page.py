@@ -12,7 +12,7 @@ import threading
 import time
 import unittest
 
-from tests.cluster.cluster import TestCase
+from tests.system.cluster.cluster import TestCase
 from tests.fixtures.systems.engine import BASE, BINARY, ROOT, until
 
 PAGE = ROOT / "docs" / "services.md"

@@ -13,7 +13,7 @@ import time
 import unittest.mock
 from pathlib import Path
 
-from tests.compat.stored_mesh import clock_at
+from tests.system.compat.stored_mesh import clock_at
 from tests.fixtures.harness import BINARY, Process, World, free_address, run_jetway, until
 from tests.fixtures.mesh import Mesh
 

@@ -6,7 +6,7 @@ libfaketime sets the clock of today's program to two hours later. The keys prote
 
 import datetime
 
-from tests.compat.stored_mesh import StoredMesh
+from tests.system.compat.stored_mesh import StoredMesh
 from tests.fixtures.harness import run_jetway, time_limit, until
 
 CLOCK = datetime.datetime(2010, 1, 1, 14, tzinfo=datetime.timezone.utc)

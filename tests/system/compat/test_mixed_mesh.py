@@ -13,7 +13,7 @@ import sys
 import unittest
 import unittest.mock
 
-from tests.e2e.services.test_checks import Web
+from tests.system.e2e.services.test_checks import Web
 from tests.fixtures import harness
 from tests.fixtures import releases
 from tests.fixtures.harness import SLOW, TestCase, free_addresses, until

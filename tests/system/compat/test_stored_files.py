@@ -7,10 +7,10 @@ import shutil
 
 import msgpack
 
-from tests.compat.store import (
+from tests.system.compat.store import (
     FIRST_RULES, RULES, SLOW_POLICY, restore_attributes, run_map_of_folders, run_maps, start_unit,
 )
-from tests.compat.stored_mesh import HERE, StoredMesh
+from tests.system.compat.stored_mesh import HERE, StoredMesh
 from tests.fixtures.harness import BINARY, run_jetway, time_limit, until
 from tests.fixtures.meshes.standby_mesh import StandbyMesh
 

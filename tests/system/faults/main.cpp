@@ -1,9 +1,9 @@
 // jetway-numbered: sends numbered envelopes at a steady rate, or receives them. It reports in JSON
-// what happened to them. The tests in tests/faults/ use it.
+// what happened to them. The tests in tests/system/faults/ use it.
 #include <CLI/CLI.hpp>
 
 #include "runtime/client/endpoint.h"
-#include "tests/faults/numbered.h"
+#include "tests/system/faults/numbered.h"
 
 int main(int argc, char** argv) {
     using namespace jetway;

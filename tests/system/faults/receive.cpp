@@ -10,9 +10,9 @@
 #include "envelope/json.h"
 #include "envelope/packer.h"
 #include "runtime/io/loop/signals.h"
-#include "tests/faults/numbered.h"
-#include "tests/faults/numbers.h"
-#include "tests/faults/plain_client.h"
+#include "tests/system/faults/numbered.h"
+#include "tests/system/faults/numbers.h"
+#include "tests/system/faults/plain_client.h"
 
 namespace jetway::faults {
 

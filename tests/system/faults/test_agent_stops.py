@@ -1,5 +1,5 @@
 """Agents stop behind NAT, on lines of 5 Mbit/s and 80 ms. The tests cover all pairs of an end, a shape of the command,
-and a load. tests/cli/agent_stop_test.cpp has all combinations."""
+and a load. tests/unit/cli/agent_stop_test.cpp has all combinations."""
 
 import contextlib
 import os
@@ -10,7 +10,7 @@ import sys
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.e2e.agents.test_agent import has_ended
+from tests.system.e2e.agents.test_agent import has_ended
 from tests.fixtures.harness import BINARY, ROOT, TestCase, cut, in_namespace, time_limit, until
 from tests.fixtures.meshes.sites import SiteMesh, why_no_sites
 

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Any
 
 from tests.fixtures.harness import ROOT, until
-from tests.kubernetes import images
-from tests.kubernetes import node
+from tests.system.kubernetes import images
+from tests.system.kubernetes import node
 
 VERSION = "1.34"
 CHART = ROOT / "deploy/helm/jetway"

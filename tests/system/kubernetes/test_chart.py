@@ -6,8 +6,8 @@ import unittest
 
 import yaml
 from tests.fixtures.harness import ROOT
-from tests.kubernetes.images import BINARY, run
-from tests.kubernetes.kube import CHART, Object, tools
+from tests.system.kubernetes.images import BINARY, run
+from tests.system.kubernetes.kube import CHART, Object, tools
 
 
 def render(values: Object) -> subprocess.CompletedProcess[str]:
@@ -27,7 +27,7 @@ class Chart(unittest.TestCase):
 
     def test_the_values_of_each_release_are_still_the_defaults(self) -> None:
         for release in ("faf240de", "cf4f0be4", "9d716e69"):
-            released = yaml.safe_load((ROOT / "tests/compat" / release / "values.yaml").read_text())
+            released = yaml.safe_load((ROOT / "tests/system/compat" / release / "values.yaml").read_text())
             del released["image"]
             self.assertEqual(self.objects(**released), self.objects(), release)
 

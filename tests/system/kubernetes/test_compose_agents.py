@@ -6,8 +6,8 @@ import tarfile
 import unittest
 
 from tests.fixtures.pages import block_with
-from tests.kubernetes.images import AGENT, BUNDLE, EXAMPLE, PREFIX, engine_with_images, run, with_test_images
-from tests.kubernetes.kube import until
+from tests.system.kubernetes.images import AGENT, BUNDLE, EXAMPLE, PREFIX, engine_with_images, run, with_test_images
+from tests.system.kubernetes.kube import until
 
 
 class Compose(unittest.TestCase):

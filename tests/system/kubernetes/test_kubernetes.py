@@ -11,9 +11,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 from tests.fixtures.harness import run_jetway, until
 from tests.fixtures.meshes.applied_mesh import AppliedMesh
-from tests.kubernetes import images
-from tests.kubernetes import node
-from tests.kubernetes.kube import CHART, Kubernetes, Object
+from tests.system.kubernetes import images
+from tests.system.kubernetes import node
+from tests.system.kubernetes.kube import CHART, Kubernetes, Object
 
 GATEWAY, WORKERS = "app.kubernetes.io/name=jetway", "app=workers"
 MESH = """

@@ -11,7 +11,7 @@ from tests.fixtures import pages
 from tests.fixtures.etc import with_etc
 from tests.fixtures.harness import BINARY, TestCase, run_program, until
 from tests.fixtures.meshes.sites import SiteMesh, why_no_sites
-from tests.model_servers import alphabet_model, tools
+from tests.system.model_servers import alphabet_model, tools
 
 STEPS = [step for _, text in pages.blocks("docs/jobs.md") for step in pages.session(text)]
 PATIENCE = 120

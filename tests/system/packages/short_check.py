@@ -4,7 +4,7 @@ import shutil
 import unittest
 
 from tests.fixtures.systems.system import System, jetway_packages, libraries_of, router_package, until
-from tests.packages import static_file
+from tests.system.packages import static_file
 
 BARE = "chroot /bare /jetway"
 

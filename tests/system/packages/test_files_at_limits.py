@@ -2,7 +2,7 @@
 
 import unittest.mock
 
-from tests.compat.test_mixed_mesh import WithRelease
+from tests.system.compat.test_mixed_mesh import WithRelease
 from tests.fixtures import harness
 from tests.fixtures.meshes.issuer_mesh import IssuerMesh
 

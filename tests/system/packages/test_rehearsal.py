@@ -3,7 +3,7 @@
 import contextlib
 import unittest
 
-from tests.rehearsal.rehearsal import rehearse
+from tests.system.rehearsal.rehearsal import rehearse
 
 
 class Rehearsal(unittest.TestCase):

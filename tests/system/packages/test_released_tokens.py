@@ -3,7 +3,7 @@
 import contextlib
 import unittest.mock
 
-from tests.compat.test_mixed_mesh import WithRelease
+from tests.system.compat.test_mixed_mesh import WithRelease
 from tests.fixtures import harness
 from tests.fixtures.meshes.issuer_mesh import IssuerMesh
 

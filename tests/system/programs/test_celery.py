@@ -3,7 +3,7 @@
 import signal
 import sys
 
-from tests.e2e.agents.test_agent import AgentMesh
+from tests.system.e2e.agents.test_agent import AgentMesh
 from tests.fixtures.harness import ROOT, until
 
 PYTHON = ["env", f"PYTHONPATH={ROOT}/deploy/celery", sys.executable, "-Bu"]

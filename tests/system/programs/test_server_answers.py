@@ -11,7 +11,7 @@ import time
 import unittest
 
 from tests.fixtures.harness import until
-from tests.programs.test_server_pools import ServerMesh
+from tests.system.programs.test_server_pools import ServerMesh
 
 GOOD = b"HTTP/1.1 200 OK\r\nContent-Length: 6\r\n\r\n[DONE]"
 

@@ -4,7 +4,7 @@ import socket
 
 from tests.fixtures.harness import run_program
 from tests.fixtures.programs.tcp_service import Service, read_all, reset
-from tests.programs.test_server_pools import ServerMesh
+from tests.system.programs.test_server_pools import ServerMesh
 
 FETCH = "fetch(process.argv[1]).then((answer) => answer.text()).then(console.log, (e) => console.log(e.message))"
 BODIES = {"/whole": b"1\r\na\r\n0\r\n\r\n", "/closed": b"1\r\na\r\n", "/reset": b"1\r\na\r\n", "/inside": b"2\r\na"}

@@ -6,7 +6,7 @@ import socket
 
 from tests.fixtures.harness import BINARY, until
 from tests.fixtures.programs.tcp_service import Service, echo
-from tests.programs.test_server_pools import MODEL, ServerMesh
+from tests.system.programs.test_server_pools import MODEL, ServerMesh
 
 
 class Mistakes(ServerMesh):

@@ -7,7 +7,7 @@ import signal
 import socket
 import sys
 
-from tests.e2e.agents.test_agent import AgentMesh
+from tests.system.e2e.agents.test_agent import AgentMesh
 from tests.fixtures.harness import BINARY, ROOT, until
 from tests.fixtures.programs.tcp_service import Service, echo
 

@@ -4,7 +4,7 @@ import re
 import statistics
 import time
 
-from tests.rehearsal.layout import CALLERS, RESTARTING
+from tests.system.rehearsal.layout import CALLERS, RESTARTING
 
 # How much more a router may need in the last third of a run than in the middle third. Each join, revocation and
 # `apply` adds a few KiB to `state`.

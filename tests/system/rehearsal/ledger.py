@@ -6,8 +6,8 @@ import enum
 import math
 from collections.abc import Iterable, Iterator
 
-from tests.rehearsal.layout import CALLERS, SERVERS, SLOTS
-from tests.rehearsal.predictions import POWER_LOSS, TRANSIT_SECONDS, Failure, Fault, predicts
+from tests.system.rehearsal.layout import CALLERS, SERVERS, SLOTS
+from tests.system.rehearsal.predictions import POWER_LOSS, TRANSIT_SECONDS, Failure, Fault, predicts
 
 # What CONTRIBUTING.md calls each kind. A request to a server with slots is a connection of its own.
 KINDS = {"request": "request", "protected": "request", "forbidden": "request", "job": "job", "stream": "streamed call",

@@ -9,7 +9,7 @@ import subprocess
 import sys
 import time
 
-from tests.rehearsal.journal import MACHINE, expect, note
+from tests.system.rehearsal.journal import MACHINE, expect, note
 
 FOLDERS = pathlib.Path("/var/lib/maps")
 LARGE_BYTES = 10_000_000

@@ -7,7 +7,7 @@ import sys
 import time
 import urllib.request
 
-from tests.rehearsal.journal import MACHINE, expect, note
+from tests.system.rehearsal.journal import MACHINE, expect, note
 
 LOADED_AT = time.monotonic() + 2
 EVENT_SECONDS = 0.25

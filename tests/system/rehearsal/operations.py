@@ -7,9 +7,9 @@ import math
 import time
 from collections.abc import Iterator
 
-from tests.rehearsal.layout import CALLERS, MEMBERS, PUBLIC, RESTARTING, SERVERS, SITES, site_of
-from tests.rehearsal.predictions import KILL, POWER_LOSS, SILENCE, WRONG_CLOCK, Fault
-from tests.rehearsal.production import until
+from tests.system.rehearsal.layout import CALLERS, MEMBERS, PUBLIC, RESTARTING, SERVERS, SITES, site_of
+from tests.system.rehearsal.predictions import KILL, POWER_LOSS, SILENCE, WRONG_CLOCK, Fault
+from tests.system.rehearsal.production import until
 
 GATEWAYS = [*SERVERS, "rented"]  # the first machine of a site has its gateway's number
 PAUSE_SECONDS_MAX = 19  # after a longer pause, systemd's watchdog may kill the router

@@ -6,7 +6,7 @@ import pathlib
 import re
 from collections.abc import Iterator
 
-PAGE = pathlib.Path(__file__).resolve().parents[2] / "CONTRIBUTING.md"
+PAGE = pathlib.Path(__file__).resolve().parents[3] / "CONTRIBUTING.md"
 KILL, POWER_LOSS, SILENCE, WRONG_CLOCK = "kill", "power loss", "silence", "wrong clock"
 SHORT_SILENCE_SECONDS = 10
 TRANSIT_SECONDS = 2  # A message is on its way for this long, and routers take as long to avoid a silent machine.

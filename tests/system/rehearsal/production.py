@@ -10,12 +10,12 @@ from tests.fixtures import releases
 from tests.fixtures.systems.engine import FAKETIME
 from tests.fixtures.systems.internet import Internet
 from tests.fixtures.systems.system import System, jetway_packages, libraries_of, router_package, until
-from tests.rehearsal.farm import AGENTS, TOKENS, Farm
-from tests.rehearsal.layout import CALLERS, MEMBERS, PUBLIC, RESTARTING, SERVERS, SITES, site_of
+from tests.system.rehearsal.farm import AGENTS, TOKENS, Farm
+from tests.system.rehearsal.layout import CALLERS, MEMBERS, PUBLIC, RESTARTING, SERVERS, SITES, site_of
 
 RELEASE = "9d716e69"
 PROGRAMS = {f"/root/{path}": pathlib.Path(__file__).with_name(path.rpartition("/")[2]).read_text()
-            for path in ("programs.py", *(f"tests/rehearsal/{name}.py" for name in ("journal", "maps", "models")))}
+            for path in ("programs.py", *(f"tests/system/rehearsal/{name}.py" for name in ("journal", "maps", "models")))}
 FARM_LOADS = ["farm", "maps", "completions", "stages", "publisher"]
 WAIT_FOR_FARM = [*FARM_LOADS, "viewer"]
 PACKAGES = {**dict.fromkeys(SERVERS, ["postgresql"]),

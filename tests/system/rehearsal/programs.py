@@ -20,8 +20,8 @@ from collections.abc import Iterator
 
 from jetway.blocking import Client, JetwayError
 
-from tests.rehearsal import maps, models
-from tests.rehearsal.journal import MACHINE, expect, note
+from tests.system.rehearsal import maps, models
+from tests.system.rehearsal.journal import MACHINE, expect, note
 
 SINK = "sink@shop" if MACHINE == "app" else "sink@app"
 TIMEOUT = 40

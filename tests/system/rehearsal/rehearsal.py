@@ -18,11 +18,11 @@ import unittest
 from collections.abc import Iterable, Iterator
 
 from tests.fixtures.systems.system import ROOT, jetway_packages, until
-from tests.rehearsal.growth import Growth
-from tests.rehearsal.layout import MEMBERS
-from tests.rehearsal.ledger import Call, Ledger
-from tests.rehearsal.operations import NAMES, NEW_LIBRARY, PROMOTION, UPGRADES, Operations
-from tests.rehearsal.production import Production
+from tests.system.rehearsal.growth import Growth
+from tests.system.rehearsal.layout import MEMBERS
+from tests.system.rehearsal.ledger import Call, Ledger
+from tests.system.rehearsal.operations import NAMES, NEW_LIBRARY, PROMOTION, UPGRADES, Operations
+from tests.system.rehearsal.production import Production
 
 TROUBLES_SHOWN_MAX = 40
 ONCE = ["upgrade", PROMOTION]

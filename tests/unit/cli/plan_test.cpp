@@ -9,7 +9,7 @@
 #include "cli/plan/output.h"
 #include "cli/plan/rehearsal.h"
 #include "cli/plan/study.h"
-#include "tests/root.h"
+#include "tests/unit/root.h"
 
 namespace jetway::cli {
 

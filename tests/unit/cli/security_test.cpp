@@ -17,7 +17,7 @@
 #include "router/services/catalog_shares.h"
 #include "router/streams/streams.h"
 #include "runtime/daemon/server.h"
-#include "tests/root.h"
+#include "tests/unit/root.h"
 
 namespace jetway::daemon {
 

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "tests/config/valid.h"
+#include "tests/unit/config/valid.h"
 
 namespace jetway::config {
 

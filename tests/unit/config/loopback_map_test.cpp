@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <set>
 
-#include "tests/config/valid.h"
+#include "tests/unit/config/valid.h"
 
 namespace jetway::config {
 

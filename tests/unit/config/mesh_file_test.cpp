@@ -3,7 +3,7 @@
 
 #include "config/settings.h"
 #include "config/shared_config.h"
-#include "tests/config/valid.h"
+#include "tests/unit/config/valid.h"
 
 namespace jetway::config {
 

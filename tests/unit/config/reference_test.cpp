@@ -9,7 +9,7 @@
 #include <iterator>
 
 #include "config/settings.h"
-#include "tests/root.h"
+#include "tests/unit/root.h"
 
 namespace jetway::config {
 

@@ -2,7 +2,7 @@
 #include <doctest/doctest.h>
 
 #include "config/reload.h"
-#include "tests/config/valid.h"
+#include "tests/unit/config/valid.h"
 
 namespace jetway::config {
 

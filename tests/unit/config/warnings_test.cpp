@@ -1,7 +1,7 @@
 // Files with which every router starts, although something in them can't work.
 #include "config/warnings.h"
 
-#include "tests/config/valid.h"
+#include "tests/unit/config/valid.h"
 
 namespace jetway::config {
 

@@ -1,4 +1,4 @@
-#include "tests/envelope/allocations.h"
+#include "tests/unit/envelope/allocations.h"
 
 #include <cstdlib>
 #include <new>

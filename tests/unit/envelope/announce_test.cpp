@@ -5,8 +5,8 @@
 #include <map>
 
 #include "envelope/instance_address.h"
-#include "tests/envelope/allocations.h"
-#include "tests/envelope/hex.h"
+#include "tests/unit/envelope/allocations.h"
+#include "tests/unit/envelope/hex.h"
 
 using namespace jetway;
 using namespace jetway::envelope;

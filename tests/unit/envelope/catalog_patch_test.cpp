@@ -6,7 +6,7 @@
 
 #include "base/random.h"
 #include "envelope/packer.h"
-#include "tests/envelope/catalogs.h"
+#include "tests/unit/envelope/catalogs.h"
 
 namespace jetway::envelope::patch_tests {
 

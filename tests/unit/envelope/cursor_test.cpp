@@ -2,8 +2,8 @@
 
 #include <doctest/doctest.h>
 
-#include "tests/envelope/allocations.h"
-#include "tests/envelope/hex.h"
+#include "tests/unit/envelope/allocations.h"
+#include "tests/unit/envelope/hex.h"
 
 using namespace jetway;
 using envelope::Cursor;

@@ -4,8 +4,8 @@
 
 #include <string>
 
-#include "tests/envelope/allocations.h"
-#include "tests/envelope/hex.h"
+#include "tests/unit/envelope/allocations.h"
+#include "tests/unit/envelope/hex.h"
 
 using namespace jetway;
 using namespace jetway::envelope;

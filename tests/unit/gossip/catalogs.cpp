@@ -1,5 +1,5 @@
 // Catalogs: which neighbours know them, our own one, and two machines with the same name.
-#include "tests/gossip/table.h"
+#include "tests/unit/gossip/table.h"
 
 namespace jetway::gossip::testing {
 

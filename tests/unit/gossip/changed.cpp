@@ -1,5 +1,5 @@
 // Which machines a call has changed.
-#include "tests/gossip/table.h"
+#include "tests/unit/gossip/table.h"
 
 namespace jetway::gossip::testing {
 

@@ -1,5 +1,5 @@
 // Full announcements, changes, heartbeats and digests.
-#include "tests/gossip/table.h"
+#include "tests/unit/gossip/table.h"
 
 namespace jetway::gossip::testing {
 

@@ -1,6 +1,6 @@
 // A router with many links to machines that relay nothing.
 #include "gossip/pace.h"
-#include "tests/gossip/table.h"
+#include "tests/unit/gossip/table.h"
 
 namespace jetway::gossip::testing {
 

@@ -1,4 +1,4 @@
-#include "tests/gossip/mesh.h"
+#include "tests/unit/gossip/mesh.h"
 
 #include <algorithm>
 

@@ -1,5 +1,5 @@
 // The pace of catalogs: how much a machine whose services change all the time costs a link.
-#include "tests/gossip/table.h"
+#include "tests/unit/gossip/table.h"
 
 namespace jetway::gossip::testing {
 

@@ -5,8 +5,8 @@
 #include <set>
 
 #include "base/random.h"
-#include "tests/envelope/catalogs.h"
-#include "tests/gossip/table.h"
+#include "tests/unit/envelope/catalogs.h"
+#include "tests/unit/gossip/table.h"
 
 namespace jetway::gossip::testing::patch_tests {
 

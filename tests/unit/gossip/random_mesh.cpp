@@ -1,6 +1,6 @@
 // Random meshes with random failures: there is never a loop, and after the failures all costs are
 // the lowest.
-#include "tests/gossip/mesh.h"
+#include "tests/unit/gossip/mesh.h"
 
 namespace jetway::gossip::testing {
 

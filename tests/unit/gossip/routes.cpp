@@ -1,5 +1,5 @@
 // How routes are learned: feasibility, choice, distances and requests.
-#include "tests/gossip/table.h"
+#include "tests/unit/gossip/table.h"
 
 namespace jetway::gossip::testing {
 

@@ -1,8 +1,8 @@
 // Rules for neighbours: other entries are ignored, counted and reported.
 #include "gossip/rules.h"
 
-#include "tests/envelope/catalogs.h"
-#include "tests/gossip/table.h"
+#include "tests/unit/envelope/catalogs.h"
+#include "tests/unit/gossip/table.h"
 
 namespace jetway::gossip::testing {
 

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "gossip/gossip.h"
-#include "tests/envelope/catalogs.h"
+#include "tests/unit/envelope/catalogs.h"
 
 namespace jetway::gossip::testing {
 

@@ -4,7 +4,7 @@
 #include <list>
 
 #include "envelope/packer.h"
-#include "tests/mesh/machine.h"
+#include "tests/unit/mesh/machine.h"
 
 namespace jetway::router {
 namespace {

@@ -1,5 +1,5 @@
 // The instance that a byte stream goes to.
-#include "tests/router/enrolled.h"
+#include "tests/unit/router/enrolled.h"
 
 namespace jetway::router::testing {
 

@@ -1,5 +1,5 @@
 // Draining services and whole routers.
-#include "tests/router/asking.h"
+#include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {
 

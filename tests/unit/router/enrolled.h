@@ -1,7 +1,7 @@
 // Registers servers as instances of the service `web`, as root.
 #pragma once
 
-#include "tests/router/asking.h"
+#include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {
 

@@ -7,7 +7,7 @@
 #include "router/events/history.h"
 #include "router/links/roster.h"
 #include "router/table/reachability.h"
-#include "tests/envelope/catalogs.h"
+#include "tests/unit/envelope/catalogs.h"
 
 namespace jetway::router::forgetting {
 

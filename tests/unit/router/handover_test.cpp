@@ -2,7 +2,7 @@
 #include "router/handover.h"
 
 #include "envelope/work.h"
-#include "tests/router/pools/pool_peers.h"
+#include "tests/unit/router/pools/pool_peers.h"
 
 namespace jetway::router::testing {
 

@@ -1,4 +1,4 @@
-#include "tests/router/mesh.h"
+#include "tests/unit/router/mesh.h"
 
 #include <algorithm>
 

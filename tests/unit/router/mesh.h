@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "router/router.h"
-#include "tests/router/peer.h"
+#include "tests/unit/router/peer.h"
 
 namespace jetway::router::testing {
 

@@ -1,5 +1,5 @@
 // Several routers: lines, triangles, and machines that fail.
-#include "tests/router/mesh.h"
+#include "tests/unit/router/mesh.h"
 
 #include <algorithm>
 #include <nlohmann/json.hpp>

@@ -1,10 +1,10 @@
-#include "tests/router/peer.h"
+#include "tests/unit/router/peer.h"
 
 #include <nlohmann/json.hpp>
 
 #include "envelope/cursor.h"
 #include "envelope/hello.h"
-#include "tests/router/mesh.h"
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing {
 

@@ -1,5 +1,5 @@
 // The policies of services: who may set them, and which one is valid.
-#include "tests/router/enrolled.h"
+#include "tests/unit/router/enrolled.h"
 
 namespace jetway::router::testing {
 

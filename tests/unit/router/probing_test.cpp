@@ -1,5 +1,5 @@
 // Services that don't answer PINGs get no more requests, until they answer again.
-#include "tests/router/asking.h"
+#include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {
 

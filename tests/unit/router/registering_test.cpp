@@ -1,5 +1,5 @@
 // Registered instances, and who may register them.
-#include "tests/router/enrolled.h"
+#include "tests/unit/router/enrolled.h"
 
 namespace jetway::router::testing {
 

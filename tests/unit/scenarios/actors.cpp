@@ -1,7 +1,7 @@
 // The part of Stage for programs that attach and send, and for fake neighbours.
 #include <algorithm>
 
-#include "tests/scenarios/stage.h"
+#include "tests/unit/scenarios/stage.h"
 
 namespace jetway::scenarios {
 

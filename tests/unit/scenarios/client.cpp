@@ -1,11 +1,11 @@
-#include "tests/scenarios/client.h"
+#include "tests/unit/scenarios/client.h"
 
 #include "envelope/cursor.h"
 #include "envelope/envelope.h"
 #include "envelope/hello.h"
 #include "envelope/packer.h"
 #include "sim/world/service.h"
-#include "tests/scenarios/words.h"
+#include "tests/unit/scenarios/words.h"
 
 namespace jetway::scenarios {
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "tests/scenarios/narrator.h"
+#include "tests/unit/scenarios/narrator.h"
 
 namespace jetway::scenarios {
 

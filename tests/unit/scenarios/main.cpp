@@ -1,4 +1,4 @@
-// test_scenarios [--rewrite] [NAME…]: runs all tests/scenarios/*.txt, or only the named ones. It
+// test_scenarios [--rewrite] [NAME…]: runs all tests/unit/scenarios/*.txt, or only the named ones. It
 // compares the output of each command with the lines below it in the file. --rewrite replaces those
 // lines with the new output: review the diff.
 #include <algorithm>
@@ -8,10 +8,10 @@
 #include <iterator>
 #include <string>
 
-#include "tests/root.h"
-#include "tests/scenarios/script.h"
-#include "tests/scenarios/stage.h"
-#include "tests/watchdog.h"
+#include "tests/unit/root.h"
+#include "tests/unit/scenarios/script.h"
+#include "tests/unit/scenarios/stage.h"
+#include "tests/unit/watchdog.h"
 
 namespace jetway::scenarios {
 
@@ -85,12 +85,12 @@ int run(const std::vector<std::string>& arguments) {
         if (argument == "--rewrite") {
             rewrite = true;
         } else {
-            files.push_back(fs::path(source_root) / "tests/scenarios" / (argument + ".txt"));
+            files.push_back(fs::path(source_root) / "tests/unit/scenarios" / (argument + ".txt"));
         }
     }
     if (files.empty()) {
         for (const auto& entry :
-             fs::directory_iterator(fs::path(source_root) / "tests/scenarios")) {
+             fs::directory_iterator(fs::path(source_root) / "tests/unit/scenarios")) {
             if (entry.path().extension() == ".txt" && entry.path().filename() != "CMakeLists.txt") {
                 files.push_back(entry.path());
             }

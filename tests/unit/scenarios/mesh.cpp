@@ -1,5 +1,5 @@
 // The part of Stage that builds the mesh, before the first router starts.
-#include "tests/scenarios/stage.h"
+#include "tests/unit/scenarios/stage.h"
 
 namespace jetway::scenarios {
 

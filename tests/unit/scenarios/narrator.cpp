@@ -1,10 +1,10 @@
-#include "tests/scenarios/narrator.h"
+#include "tests/unit/scenarios/narrator.h"
 
 #include <algorithm>
 
 #include "sim/world/service.h"
-#include "tests/scenarios/speech.h"
-#include "tests/scenarios/words.h"
+#include "tests/unit/scenarios/speech.h"
+#include "tests/unit/scenarios/words.h"
 
 namespace jetway::scenarios {
 

@@ -1,9 +1,9 @@
-#include "tests/scenarios/neighbour.h"
+#include "tests/unit/scenarios/neighbour.h"
 
 #include <utility>
 
 #include "envelope/hello.h"
-#include "tests/scenarios/speech.h"
+#include "tests/unit/scenarios/speech.h"
 
 namespace jetway::scenarios {
 

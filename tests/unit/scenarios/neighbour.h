@@ -5,7 +5,7 @@
 #include <map>
 #include <string>
 
-#include "tests/scenarios/narrator.h"
+#include "tests/unit/scenarios/narrator.h"
 
 namespace jetway::scenarios {
 

@@ -1,4 +1,4 @@
-#include "tests/scenarios/script.h"
+#include "tests/unit/scenarios/script.h"
 
 #include <algorithm>
 

@@ -1,9 +1,9 @@
-#include "tests/scenarios/speech.h"
+#include "tests/unit/scenarios/speech.h"
 
 #include <algorithm>
 
-#include "tests/envelope/catalogs.h"
-#include "tests/scenarios/words.h"
+#include "tests/unit/envelope/catalogs.h"
+#include "tests/unit/scenarios/words.h"
 
 namespace jetway::scenarios {
 

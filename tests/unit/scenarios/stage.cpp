@@ -1,8 +1,8 @@
-#include "tests/scenarios/stage.h"
+#include "tests/unit/scenarios/stage.h"
 
 #include <algorithm>
 
-#include "tests/scenarios/table.h"
+#include "tests/unit/scenarios/table.h"
 
 namespace jetway::scenarios {
 

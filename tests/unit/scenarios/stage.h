@@ -7,10 +7,10 @@
 #include <string>
 #include <vector>
 
-#include "tests/scenarios/client.h"
-#include "tests/scenarios/narrator.h"
-#include "tests/scenarios/neighbour.h"
-#include "tests/scenarios/words.h"
+#include "tests/unit/scenarios/client.h"
+#include "tests/unit/scenarios/narrator.h"
+#include "tests/unit/scenarios/neighbour.h"
+#include "tests/unit/scenarios/words.h"
 
 namespace jetway::scenarios {
 

@@ -1,8 +1,8 @@
-#include "tests/scenarios/table.h"
+#include "tests/unit/scenarios/table.h"
 
 #include <algorithm>
 
-#include "tests/scenarios/speech.h"
+#include "tests/unit/scenarios/speech.h"
 
 namespace jetway::scenarios {
 

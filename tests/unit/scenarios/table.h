@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "sim/world/world.h"
-#include "tests/scenarios/narrator.h"
+#include "tests/unit/scenarios/narrator.h"
 
 namespace jetway::scenarios {
 

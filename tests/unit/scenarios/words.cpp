@@ -1,4 +1,4 @@
-#include "tests/scenarios/words.h"
+#include "tests/unit/scenarios/words.h"
 
 #include <algorithm>
 #include <charconv>

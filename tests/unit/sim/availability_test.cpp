@@ -5,7 +5,7 @@
 #include <sstream>
 
 #include "sim/world/program.h"
-#include "tests/sim/sites.h"
+#include "tests/unit/sim/sites.h"
 
 extern const char source_root[];
 

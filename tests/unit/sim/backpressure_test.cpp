@@ -3,7 +3,7 @@
 #include <set>
 
 #include "sim/world/program.h"
-#include "tests/sim/scenario.h"
+#include "tests/unit/sim/scenario.h"
 
 namespace jetway::sim {
 

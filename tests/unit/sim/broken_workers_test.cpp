@@ -4,8 +4,8 @@
 #include <list>
 
 #include "sim/world/program.h"
-#include "tests/sim/scenario.h"
-#include "tests/sim/sites.h"
+#include "tests/unit/sim/scenario.h"
+#include "tests/unit/sim/sites.h"
 
 namespace jetway::sim {
 namespace broken_workers_test {

@@ -10,7 +10,7 @@
 #include "router/jobs/job_wire.h"
 #include "router/streams/message.h"
 #include "sim/world/program.h"
-#include "tests/sim/sites.h"
+#include "tests/unit/sim/sites.h"
 
 namespace jetway::sim::confined {
 

@@ -4,7 +4,7 @@
 #include <doctest/doctest.h>
 
 #include "sim/world/program.h"
-#include "tests/sim/sites.h"
+#include "tests/unit/sim/sites.h"
 
 namespace jetway::sim::ephemeral {
 

@@ -1,6 +1,6 @@
 #include <doctest/doctest.h>
 
-#include "tests/sim/scenario.h"
+#include "tests/unit/sim/scenario.h"
 
 namespace jetway::sim::flap_tests {
 

@@ -2,8 +2,8 @@
 #include <doctest/doctest.h>
 
 #include "sim/world/program.h"
-#include "tests/sim/scenario.h"
-#include "tests/sim/sites.h"
+#include "tests/unit/sim/scenario.h"
+#include "tests/unit/sim/sites.h"
 
 namespace jetway::sim::jobs {
 

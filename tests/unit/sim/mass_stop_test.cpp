@@ -1,7 +1,7 @@
 // Many routers get SIGTERM at once, while the machines that stay call each other.
 #include <doctest/doctest.h>
 
-#include "tests/sim/scenario.h"
+#include "tests/unit/sim/scenario.h"
 
 namespace jetway::sim {
 

@@ -1,8 +1,8 @@
 // Real failures in a joined mesh: docs/correctness.md.
 #include <doctest/doctest.h>
 
-#include "tests/sim/scenario.h"
-#include "tests/sim/sites.h"
+#include "tests/unit/sim/scenario.h"
+#include "tests/unit/sim/sites.h"
 
 namespace jetway::sim::outages {
 

@@ -3,7 +3,7 @@
 
 #include "envelope/announce.h"
 #include "envelope/hello.h"
-#include "tests/sim/scenario.h"
+#include "tests/unit/sim/scenario.h"
 
 namespace jetway::sim {
 

@@ -1,7 +1,7 @@
 // Routers that have settled on their links, and then need the seed or a spare link.
 #include <doctest/doctest.h>
 
-#include "tests/sim/scenario.h"
+#include "tests/unit/sim/scenario.h"
 
 namespace jetway::sim {
 

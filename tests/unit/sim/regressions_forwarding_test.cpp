@@ -1,7 +1,7 @@
 // Envelopes that are under way while a route is missing or suspect, or a link is congested.
 #include <doctest/doctest.h>
 
-#include "tests/sim/scenario.h"
+#include "tests/unit/sim/scenario.h"
 
 namespace jetway::sim {
 

@@ -1,7 +1,7 @@
 // Calls to protected services whose instance leaves, or whose machine forbids them.
 #include <doctest/doctest.h>
 
-#include "tests/sim/scenario.h"
+#include "tests/unit/sim/scenario.h"
 
 namespace jetway::sim {
 

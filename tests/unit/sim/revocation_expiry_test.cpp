@@ -6,7 +6,7 @@
 #include "envelope/digest.h"
 #include "router/links/expiry_countdown.h"
 #include "sim/world/world.h"
-#include "tests/sim/sites.h"
+#include "tests/unit/sim/sites.h"
 
 namespace jetway::sim {
 

@@ -7,7 +7,7 @@
 
 #include "envelope/digest.h"
 #include "sim/world/service.h"
-#include "tests/sim/sites.h"
+#include "tests/unit/sim/sites.h"
 
 namespace jetway::sim {
 

@@ -1,6 +1,6 @@
 #include <doctest/doctest.h>
 
-#include "tests/sim/role_mesh.h"
+#include "tests/unit/sim/role_mesh.h"
 
 TEST_SUITE("sim.roles") {
     TEST_CASE("exactly those calls succeed that the certified roles allow") {

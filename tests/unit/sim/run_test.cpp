@@ -3,7 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "sim/plan.h"
-#include "tests/watchdog.h"
+#include "tests/unit/watchdog.h"
 
 namespace jetway::sim {
 

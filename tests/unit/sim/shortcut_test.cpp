@@ -1,7 +1,7 @@
 #include <doctest/doctest.h>
 
 #include "sim/run.h"
-#include "tests/watchdog.h"
+#include "tests/unit/watchdog.h"
 
 namespace jetway::sim {
 

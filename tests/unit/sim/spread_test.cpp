@@ -4,7 +4,7 @@
 #include <map>
 
 #include "sim/world/program.h"
-#include "tests/sim/scenario.h"
+#include "tests/unit/sim/scenario.h"
 
 namespace jetway::sim {
 namespace spread_test {

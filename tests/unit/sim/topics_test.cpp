@@ -3,8 +3,8 @@
 #include "envelope/packer.h"
 #include "router/topics/report.h"
 #include "sim/world/topic_client.h"
-#include "tests/sim/scenario.h"
-#include "tests/sim/sites.h"
+#include "tests/unit/sim/scenario.h"
+#include "tests/unit/sim/sites.h"
 
 namespace jetway::sim::topic_tests {
 

@@ -5,7 +5,7 @@ import shutil
 import socket
 import unittest
 
-from tests.e2e.names.test_names import TXT, question
+from tests.system.e2e.names.test_names import TXT, question
 from tests.fixtures.harness import SLOW, free_addresses, run_jetway, until
 from tests.fixtures.meshes.joined_mesh import JoinedMesh
 

@@ -5,8 +5,8 @@ import socket
 import subprocess
 import unittest
 
-from tests.e2e.names.test_local_proxy import accept_program
-from tests.e2e.names.test_names import A, question
+from tests.system.e2e.names.test_local_proxy import accept_program
+from tests.system.e2e.names.test_names import A, question
 from tests.fixtures.harness import SLOW, Netns, TestCase, in_namespace, run_jetway, until
 
 BRIDGE, BRIDGE6 = "172.17.0.1", "fd00:1::1"

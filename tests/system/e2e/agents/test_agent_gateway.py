@@ -6,7 +6,7 @@ import signal
 import socket
 from pathlib import Path
 
-from tests.e2e.agents.test_agent import AgentMesh
+from tests.system.e2e.agents.test_agent import AgentMesh
 from tests.fixtures.harness import Process, until
 
 

@@ -10,8 +10,8 @@ import subprocess
 import urllib.error
 import urllib.request
 
-from tests.e2e.agents.test_agent import ECHO, AgentMesh, children_of, has_ended, needs_namespaces
-from tests.e2e.configuration.test_durability import STRACE, needs_strace
+from tests.system.e2e.agents.test_agent import ECHO, AgentMesh, children_of, has_ended, needs_namespaces
+from tests.system.e2e.configuration.test_durability import STRACE, needs_strace
 from tests.fixtures.harness import BINARY, run_jetway, until
 
 

@@ -3,7 +3,7 @@
 import subprocess
 import sys
 
-from tests.e2e.agents.test_agent import AgentMesh
+from tests.system.e2e.agents.test_agent import AgentMesh
 from tests.fixtures.harness import run_jetway
 
 from jetway.blocking import Client

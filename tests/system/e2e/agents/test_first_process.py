@@ -4,7 +4,7 @@ import os
 import pathlib
 import signal
 
-from tests.e2e.agents.test_agent import needs_namespaces
+from tests.system.e2e.agents.test_agent import needs_namespaces
 from tests.fixtures.harness import BINARY, TestCase, until
 
 

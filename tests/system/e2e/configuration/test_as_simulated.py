@@ -7,7 +7,7 @@ other machine and to each service on another machine. The value is None if there
 import json
 import unittest
 
-from tests.e2e.messages.test_document import ADDRESSES, WHY_NOT, WIRES
+from tests.system.e2e.messages.test_document import ADDRESSES, WHY_NOT, WIRES
 from tests.fixtures.harness import ROOT, Netns, TestCase, run_jetway, until
 
 DOCUMENT = ROOT / "deploy" / "deployment.yml"

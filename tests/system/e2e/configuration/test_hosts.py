@@ -8,7 +8,7 @@ from pathlib import Path
 
 from tests.fixtures.harness import BINARY, TestCase, run_jetway, until
 
-ROOT = Path(__file__).parents[3]
+ROOT = Path(__file__).parents[4]
 # It can write only to a pipe, and its first transfer breaks off.
 CURL = """#!/bin/sh
 [ -p /dev/stdout ] || exit 23

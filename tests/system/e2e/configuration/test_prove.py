@@ -8,7 +8,7 @@ import unittest
 
 from tests.fixtures.harness import TestCase, free_addresses, on_loopback, run_jetway, until
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
+ROOT = pathlib.Path(__file__).resolve().parents[4]
 DOCUMENT = ROOT / "deploy" / "deployment.yml"
 TWELVE = ROOT / "deploy" / "twelve.yml"
 

@@ -5,7 +5,7 @@ import os
 import random
 import signal
 
-from tests.e2e.agents.test_agent import needs_namespaces
+from tests.system.e2e.agents.test_agent import needs_namespaces
 from tests.fixtures.harness import BINARY, until
 from tests.fixtures.meshes.map_mesh import MapMesh
 

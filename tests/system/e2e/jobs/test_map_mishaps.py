@@ -4,9 +4,9 @@ import os
 import signal
 import unittest
 
-from tests.e2e.agents.test_agent import needs_namespaces
-from tests.e2e.configuration.test_durability import STRACE, needs_strace
-from tests.e2e.jobs.test_map import COPY, FileMesh
+from tests.system.e2e.agents.test_agent import needs_namespaces
+from tests.system.e2e.configuration.test_durability import STRACE, needs_strace
+from tests.system.e2e.jobs.test_map import COPY, FileMesh
 from tests.fixtures.harness import until
 
 WITH_UTF16 = ["sh", "-c", 'printf a | iconv -t UTF-16 | "$@"', "-"]

@@ -127,7 +127,7 @@ class Mesh(Tls):
             program = "from jetway.blocking import Client; print(Client(timeout=99).request('mirror', 'answered').data)"
             caller = self.world.process(f"python-{name}", sys.executable, "-uc", program, env={
                 "JETWAY_SOCKET": at, "JETWAY_CA": str(self.certs / "ca.pem"), "JETWAY_TLS_NAME": name,
-                "PYTHONPATH": str(pathlib.Path(__file__).resolve().parents[3] / "clients/python")})
+                "PYTHONPATH": str(pathlib.Path(__file__).resolve().parents[4] / "clients/python")})
             until(lambda: expected in caller.text(), 20, expected)
             caller.kill()
 

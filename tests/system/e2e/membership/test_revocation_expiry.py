@@ -4,7 +4,7 @@ import json
 import re
 import unittest
 
-from tests.e2e.membership.test_setup import FAKETIME
+from tests.system.e2e.membership.test_setup import FAKETIME
 from tests.fixtures.harness import SANITIZED, ask_json, run_jetway, time_limit, until
 from tests.fixtures.meshes.joined_mesh import JoinedMesh
 

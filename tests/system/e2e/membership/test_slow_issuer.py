@@ -7,7 +7,7 @@ import os
 import shutil
 import unittest
 
-from tests.e2e.configuration.test_durability import STRACE, needs_strace
+from tests.system.e2e.configuration.test_durability import STRACE, needs_strace
 from tests.fixtures.harness import run_jetway, time_limit, until
 from tests.fixtures.meshes.access_mesh import logged
 from tests.fixtures.meshes.applied_mesh import AppliedMesh

@@ -86,7 +86,7 @@ class ServiceMetrics(ObservedLine):
         self.call_everything()
         page = self.page("c")
         for command in (["check", "metrics"], ["check", "rules", RULES],
-                        ["test", "rules", ROOT / "tests/e2e/observing/alerts_test.yml"]):
+                        ["test", "rules", ROOT / "tests/system/e2e/observing/alerts_test.yml"]):
             done = subprocess.run([prometheus.PROMTOOL, *command], input=page, capture_output=True, text=True,
                                   timeout=60, check=False)
             self.assertEqual(done.returncode, 0, done.stdout + done.stderr)

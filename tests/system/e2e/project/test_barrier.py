@@ -5,7 +5,7 @@ import os
 import socket
 import sys
 
-from tests.e2e.configuration.test_durability import needs_strace
+from tests.system.e2e.configuration.test_durability import needs_strace
 from tests.fixtures import barrier
 from tests.fixtures.harness import BINARY, ROOT, TestCase, await_settled, run_program
 from tests.fixtures.mesh import Mesh

@@ -1,6 +1,6 @@
 """Rules for the Compose files and the units that hold for each version of Compose and systemd.
 
-tests/cluster/test_first_up.py and tests/packages/test_agent_unit.py run those programs.
+tests/system/cluster/test_first_up.py and tests/system/packages/test_agent_unit.py run those programs.
 """
 
 import collections

@@ -5,7 +5,7 @@ import socket
 import subprocess
 import unittest
 
-from tests.e2e.streams import test_streams
+from tests.system.e2e.streams import test_streams
 from tests.fixtures.harness import BINARY, SLOW, run_jetway, until
 from tests.fixtures.programs.tcp_service import read_all, reset
 

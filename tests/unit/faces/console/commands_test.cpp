@@ -4,7 +4,7 @@
 
 #include <map>
 
-#include "tests/faces/console/desk.h"
+#include "tests/unit/faces/console/desk.h"
 
 namespace jetway::console {
 

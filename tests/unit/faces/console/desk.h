@@ -5,7 +5,7 @@
 #include <functional>
 
 #include "faces/console/debug_session.h"
-#include "tests/faces/console/answer.h"
+#include "tests/unit/faces/console/answer.h"
 
 namespace jetway::console::tests {
 

@@ -3,7 +3,7 @@
 
 #include "faces/console/graph_text.h"
 #include "faces/console/views.h"
-#include "tests/faces/console/answer.h"
+#include "tests/unit/faces/console/answer.h"
 
 namespace jetway::console {
 

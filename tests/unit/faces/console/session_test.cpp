@@ -3,7 +3,7 @@
 #include "faces/console/debug_session.h"
 #include "faces/console/text.h"
 #include "faces/console/verbs.h"
-#include "tests/faces/console/desk.h"
+#include "tests/unit/faces/console/desk.h"
 
 namespace jetway::console {
 

@@ -3,7 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "router/control/control_requests.h"
-#include "tests/faces/console/desk.h"
+#include "tests/unit/faces/console/desk.h"
 
 namespace jetway::console::topic_views {
 

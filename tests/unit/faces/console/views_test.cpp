@@ -4,7 +4,7 @@
 
 #include "faces/console/ping.h"
 #include "faces/console/text.h"
-#include "tests/faces/console/answer.h"
+#include "tests/unit/faces/console/answer.h"
 
 namespace jetway::console {
 

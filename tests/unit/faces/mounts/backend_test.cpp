@@ -1,5 +1,5 @@
 // Instances of a 9P service: attaching, probes, silence, invalid answers.
-#include "tests/faces/mounts/shell.h"
+#include "tests/unit/faces/mounts/shell.h"
 
 using namespace jetway;
 using namespace std::chrono_literals;

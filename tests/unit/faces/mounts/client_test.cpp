@@ -2,7 +2,7 @@
 #include <algorithm>
 
 #include "faces/mounts/entries.h"
-#include "tests/faces/mounts/pair.h"
+#include "tests/unit/faces/mounts/pair.h"
 
 using namespace jetway;
 using mounts::Client;

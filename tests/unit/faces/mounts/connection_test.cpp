@@ -1,7 +1,7 @@
 // Connections to 9P servers: versions, flushes, deadlines, bounds, invalid answers.
 #include <deque>
 
-#include "tests/faces/mounts/pair.h"
+#include "tests/unit/faces/mounts/pair.h"
 
 using namespace jetway;
 using namespace std::chrono_literals;

@@ -1,5 +1,5 @@
 // The files of 9P services: choice of the instance, failover, `..`, qids.
-#include "tests/faces/mounts/shell.h"
+#include "tests/unit/faces/mounts/shell.h"
 
 using namespace jetway;
 using namespace std::chrono_literals;

@@ -7,8 +7,8 @@
 #include <string>
 
 #include "faces/mounts/client.h"
-#include "tests/faces/mounts/fake_server.h"
-#include "tests/faces/mounts/start.h"
+#include "tests/unit/faces/mounts/fake_server.h"
+#include "tests/unit/faces/mounts/start.h"
 
 namespace jetway::tests {
 

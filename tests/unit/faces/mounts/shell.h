@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "faces/mounts/mount.h"
-#include "tests/faces/mounts/fake_server.h"
-#include "tests/faces/mounts/start.h"
+#include "tests/unit/faces/mounts/fake_server.h"
+#include "tests/unit/faces/mounts/start.h"
 
 namespace jetway::tests {
 

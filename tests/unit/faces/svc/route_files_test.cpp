@@ -1,5 +1,5 @@
 // `log`, `event`, `events` and `explain`, in both dialects.
-#include "tests/faces/svc/tree_client.h"
+#include "tests/unit/faces/svc/tree_client.h"
 
 using namespace jetway;
 using namespace jetway::tests;

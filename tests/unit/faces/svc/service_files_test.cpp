@@ -1,5 +1,5 @@
 // The files of an envelope service: `request`, and the conversations that `clone` makes.
-#include "tests/faces/svc/tree_client.h"
+#include "tests/unit/faces/svc/tree_client.h"
 
 using namespace jetway;
 using namespace jetway::tests;

@@ -1,8 +1,8 @@
 // TreeClient: a 9P client of a Mesh's /svc tree.
 #pragma once
 
-#include "tests/faces/svc/mesh.h"
-#include "tests/protocols/ninep/speaker.h"
+#include "tests/unit/faces/svc/mesh.h"
+#include "tests/unit/protocols/ninep/speaker.h"
 
 namespace jetway::tests {
 

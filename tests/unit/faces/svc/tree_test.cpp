@@ -1,5 +1,5 @@
 // The files under /svc, in both dialects.
-#include "tests/faces/svc/tree_client.h"
+#include "tests/unit/faces/svc/tree_client.h"
 
 using namespace jetway;
 using namespace jetway::tests;

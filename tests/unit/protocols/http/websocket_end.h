@@ -11,7 +11,7 @@
 #include "envelope/hello.h"
 #include "protocols/http/websocket.h"
 #include "protocols/http/websocket_message.h"
-#include "tests/envelope/hex.h"
+#include "tests/unit/envelope/hex.h"
 
 namespace jetway::http {
 

@@ -8,7 +8,7 @@
 
 #include "base/random.h"
 #include "protocols/http/websocket_message.h"
-#include "tests/envelope/hex.h"
+#include "tests/unit/envelope/hex.h"
 
 namespace jetway::http {
 

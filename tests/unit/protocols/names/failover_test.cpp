@@ -2,7 +2,7 @@
 
 #include <doctest/doctest.h>
 
-#include "tests/protocols/names/ask.h"
+#include "tests/unit/protocols/names/ask.h"
 
 namespace jetway::names::testing {
 

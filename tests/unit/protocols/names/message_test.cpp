@@ -3,7 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "base/ipv4.h"
-#include "tests/protocols/names/ask.h"
+#include "tests/unit/protocols/names/ask.h"
 
 namespace jetway::names::testing {
 

@@ -5,7 +5,7 @@
 #include <map>
 
 #include "base/ipv4.h"
-#include "tests/protocols/names/ask.h"
+#include "tests/unit/protocols/names/ask.h"
 
 namespace jetway::names::testing {
 

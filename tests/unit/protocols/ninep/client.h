@@ -2,8 +2,8 @@
 // Files.
 #pragma once
 
-#include "tests/protocols/ninep/fake_tree.h"
-#include "tests/protocols/ninep/speaker.h"
+#include "tests/unit/protocols/ninep/fake_tree.h"
+#include "tests/unit/protocols/ninep/speaker.h"
 
 namespace jetway::tests {
 

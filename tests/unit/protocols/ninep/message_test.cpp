@@ -2,7 +2,7 @@
 
 #include <doctest/doctest.h>
 
-#include "tests/protocols/ninep/hex.h"
+#include "tests/unit/protocols/ninep/hex.h"
 
 namespace jetway::ninep {
 

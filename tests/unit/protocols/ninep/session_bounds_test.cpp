@@ -1,5 +1,5 @@
 // Clients that send too many requests, or don't read the answers.
-#include "tests/protocols/ninep/client.h"
+#include "tests/unit/protocols/ninep/client.h"
 
 using namespace jetway;
 using namespace jetway::tests;

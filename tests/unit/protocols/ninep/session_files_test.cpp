@@ -1,7 +1,7 @@
 // Reading, writing and stat of files and directories.
 #include "protocols/ninep/message.h"
 #include "protocols/ninep/translate.h"
-#include "tests/protocols/ninep/client.h"
+#include "tests/unit/protocols/ninep/client.h"
 
 using namespace jetway;
 using namespace jetway::tests;

@@ -1,5 +1,5 @@
 // Clients that send wrong lengths, wrong fids, or no 9P at all.
-#include "tests/protocols/ninep/client.h"
+#include "tests/unit/protocols/ninep/client.h"
 
 using namespace jetway;
 using namespace jetway::tests;

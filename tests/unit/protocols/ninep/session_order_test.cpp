@@ -1,5 +1,5 @@
 // Tags, order, background requests and flush.
-#include "tests/protocols/ninep/client.h"
+#include "tests/unit/protocols/ninep/client.h"
 
 using namespace jetway;
 using namespace jetway::tests;

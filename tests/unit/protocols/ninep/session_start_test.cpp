@@ -1,5 +1,5 @@
 // How a session begins: Tversion, Tauth, Tattach.
-#include "tests/protocols/ninep/client.h"
+#include "tests/unit/protocols/ninep/client.h"
 
 using namespace jetway;
 using namespace jetway::tests;

@@ -1,5 +1,5 @@
 // Walk, open, clunk and remove.
-#include "tests/protocols/ninep/client.h"
+#include "tests/unit/protocols/ninep/client.h"
 
 using namespace jetway;
 using namespace jetway::tests;

@@ -10,8 +10,8 @@
 #include <optional>
 
 #include "protocols/ninep/session.h"
-#include "tests/protocols/ninep/hex.h"
-#include "tests/protocols/ninep/wire.h"
+#include "tests/unit/protocols/ninep/hex.h"
+#include "tests/unit/protocols/ninep/wire.h"
 
 namespace jetway::tests {
 

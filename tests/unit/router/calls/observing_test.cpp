@@ -1,5 +1,5 @@
-// The metrics of services, and the sampling of traces. tests/e2e/observing/test_tracing.py reads the spans.
-#include "tests/router/mesh.h"
+// The metrics of services, and the sampling of traces. tests/system/e2e/observing/test_tracing.py reads the spans.
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing {
 

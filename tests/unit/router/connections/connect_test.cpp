@@ -1,6 +1,6 @@
 // A client's HELLO with `connect`: the router checks it, and hands the connection over.
 #include "router/router.h"
-#include "tests/router/peer.h"
+#include "tests/unit/router/peer.h"
 
 namespace jetway::router::testing {
 

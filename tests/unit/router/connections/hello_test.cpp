@@ -1,6 +1,6 @@
 // How a connection begins, and all reasons to refuse it.
 #include "envelope/announce.h"
-#include "tests/router/mesh.h"
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing {
 

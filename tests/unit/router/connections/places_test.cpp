@@ -3,7 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "router/connections/memory_shares.h"
-#include "tests/router/mesh.h"
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router {
 

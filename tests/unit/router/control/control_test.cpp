@@ -1,7 +1,7 @@
 // Control requests, sent to router@machine.
 #include <nlohmann/json.hpp>
 
-#include "tests/router/asking.h"
+#include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {
 

@@ -1,5 +1,5 @@
 // The request `ledger`: its sums match the counters, also when connections come and go.
-#include "tests/router/asking.h"
+#include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {
 

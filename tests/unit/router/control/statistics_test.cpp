@@ -1,7 +1,7 @@
 // The request `statistics`, and the round-trip time in `neighbours`.
 #include "router/connections/counters.h"
 #include "router/links/traffic.h"
-#include "tests/router/asking.h"
+#include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {
 

@@ -1,7 +1,7 @@
-// The limits of flows, and what a restart keeps of them. tests/sim/broken_delivery_test.cpp has faults.
+// The limits of flows, and what a restart keeps of them. tests/unit/sim/broken_delivery_test.cpp has faults.
 #include "envelope/cursor.h"
 #include "router/handover.h"
-#include "tests/router/mesh.h"
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing::delivery_tests {
 

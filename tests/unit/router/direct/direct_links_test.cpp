@@ -3,7 +3,7 @@
 
 #include "envelope/direct.h"
 #include "sim/world/service.h"
-#include "tests/router/mesh.h"
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing {
 

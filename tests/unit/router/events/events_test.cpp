@@ -3,7 +3,7 @@
 
 #include "router/events/event_log.h"
 #include "router/forwarding/refusal_log.h"
-#include "tests/router/asking.h"
+#include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {
 

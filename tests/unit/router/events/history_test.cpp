@@ -4,8 +4,8 @@
 #include <nlohmann/json.hpp>
 
 #include "base/random.h"
-#include "tests/envelope/catalogs.h"
-#include "tests/router/mesh.h"
+#include "tests/unit/envelope/catalogs.h"
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing {
 

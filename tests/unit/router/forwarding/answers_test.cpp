@@ -1,6 +1,6 @@
 // Answers can't be taken for requests, and two services that answer each other's answers are found.
 #include "router/forwarding/answer_watch.h"
-#include "tests/router/mesh.h"
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing {
 

@@ -1,8 +1,8 @@
 #include <doctest/doctest.h>
 
 #include "envelope/announce.h"
-#include "tests/envelope/catalogs.h"
-#include "tests/router/mesh.h"
+#include "tests/unit/envelope/catalogs.h"
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing {
 

@@ -3,8 +3,8 @@
 
 #include "envelope/announce.h"
 #include "envelope/hello.h"
-#include "tests/envelope/catalogs.h"
-#include "tests/router/peer.h"
+#include "tests/unit/envelope/catalogs.h"
+#include "tests/unit/router/peer.h"
 
 namespace jetway::router::testing {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "envelope/hello.h"
-#include "tests/router/asking.h"
+#include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {
 

@@ -1,8 +1,8 @@
 // What one router does with an envelope.
 #include <nlohmann/json.hpp>
 
-#include "tests/envelope/catalogs.h"
-#include "tests/router/mesh.h"
+#include "tests/unit/envelope/catalogs.h"
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing {
 

@@ -2,7 +2,7 @@
 #include "router/forwarding/paths.h"
 
 #include "router/forwarding/flow_control.h"
-#include "tests/router/mesh.h"
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing {
 

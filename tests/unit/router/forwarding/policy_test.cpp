@@ -1,6 +1,6 @@
 // Envelopes follow the policy of their service.
 #include "envelope/hello.h"
-#include "tests/router/asking.h"
+#include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {
 

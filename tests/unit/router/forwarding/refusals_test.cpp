@@ -1,5 +1,5 @@
 // Which envelopes are refused, with which code, and who gets the error.
-#include "tests/router/mesh.h"
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing {
 

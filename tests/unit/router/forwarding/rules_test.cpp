@@ -1,5 +1,5 @@
 // Requests that ask for a capability, and the rules of a service that choose where a request goes.
-#include "tests/router/asking.h"
+#include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {
 

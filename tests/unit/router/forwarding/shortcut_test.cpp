@@ -1,7 +1,7 @@
 // The shortcut for usual envelopes, and turns in which envelopes only pass.
 #include "base/random.h"
 #include "envelope/usual_envelope.h"
-#include "tests/router/asking.h"
+#include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {
 

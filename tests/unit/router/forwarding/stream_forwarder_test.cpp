@@ -1,7 +1,7 @@
 // Frames of byte streams on their way through several routers.
 #include "router/forwarding/stream_forwarder.h"
 
-#include "tests/router/asking.h"
+#include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {
 

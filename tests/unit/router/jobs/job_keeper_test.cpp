@@ -1,6 +1,6 @@
 // The options of pools, and the bounds of what routers keep for jobs.
 #include "router/handover.h"
-#include "tests/router/pools/pool_peers.h"
+#include "tests/unit/router/pools/pool_peers.h"
 
 namespace jetway::router::testing::jobs {
 

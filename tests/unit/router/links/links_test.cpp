@@ -1,7 +1,7 @@
 // Which of two connections to one neighbour is kept, when a link is dialled, and how
 // a router recognises its neighbours.
 #include "router/links/dial_schedule.h"
-#include "tests/router/mesh.h"
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing {
 

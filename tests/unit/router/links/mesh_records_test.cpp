@@ -3,7 +3,7 @@
 
 #include "envelope/digest.h"
 #include "sim/world/host_records.h"
-#include "tests/router/asking.h"
+#include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {
 

@@ -1,5 +1,5 @@
 // Large envelopes between routers: their order, their limits, and broken connections.
-#include "tests/router/mesh.h"
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing {
 

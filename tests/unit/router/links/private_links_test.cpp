@@ -2,7 +2,7 @@
 #include <doctest/doctest.h>
 
 #include "sim/world/service.h"
-#include "tests/router/mesh.h"
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing {
 

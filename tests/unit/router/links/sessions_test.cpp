@@ -1,7 +1,7 @@
 // Links whose connections break: they are suspended, then resumed or given up. Also
 // what happens to the envelopes on them.
 #include "envelope/cursor.h"
-#include "tests/router/mesh.h"
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing {
 

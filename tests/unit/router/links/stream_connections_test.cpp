@@ -1,5 +1,5 @@
 // The second connection beside each link, for byte streams.
-#include "tests/router/mesh.h"
+#include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing {
 

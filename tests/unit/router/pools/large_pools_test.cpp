@@ -4,7 +4,7 @@
 #include <set>
 
 #include "router/services/slots.h"
-#include "tests/router/pools/pool_peers.h"
+#include "tests/unit/router/pools/pool_peers.h"
 
 namespace jetway::router::testing {
 

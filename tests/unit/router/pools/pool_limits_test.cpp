@@ -1,5 +1,5 @@
 // Jobs that a pool can't take: its queue is full, its workers are too far away, or a rule forbids them.
-#include "tests/router/pools/pool_peers.h"
+#include "tests/unit/router/pools/pool_peers.h"
 
 namespace jetway::router::testing {
 

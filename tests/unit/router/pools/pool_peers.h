@@ -1,7 +1,7 @@
 // Workers and callers of the pool `farm`.
 #pragma once
 
-#include "tests/router/asking.h"
+#include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {
 

@@ -1,5 +1,5 @@
 // Worker pools with splits, rules and breakers, and workers that leave.
-#include "tests/router/pools/pool_peers.h"
+#include "tests/unit/router/pools/pool_peers.h"
 
 namespace jetway::router::testing {
 

@@ -1,7 +1,7 @@
 // Worker pools, cancellation, and `service@**`.
 #include "base/random.h"
-#include "tests/router/asking.h"
-#include "tests/router/pools/pool_peers.h"
+#include "tests/unit/router/asking.h"
+#include "tests/unit/router/pools/pool_peers.h"
 
 namespace jetway::router::testing {
 

@@ -4,7 +4,7 @@
 
 #include "envelope/announce.h"
 #include "router/services/local_services.h"
-#include "tests/envelope/catalogs.h"
+#include "tests/unit/envelope/catalogs.h"
 
 namespace jetway::services::testing {
 

@@ -6,7 +6,7 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
-#include "tests/root.h"
+#include "tests/unit/root.h"
 
 namespace jetway::services::map_rule_test {
 

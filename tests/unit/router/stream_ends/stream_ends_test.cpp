@@ -6,7 +6,7 @@
 #include <list>
 
 #include "sim/world/world.h"
-#include "tests/router/asking.h"
+#include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {
 

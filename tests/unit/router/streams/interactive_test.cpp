@@ -1,7 +1,7 @@
 // A stream of small queries beside a copy.
 #include <doctest/doctest.h>
 
-#include "tests/router/streams/pair.h"
+#include "tests/unit/router/streams/pair.h"
 
 namespace jetway::streams::testing {
 

@@ -4,7 +4,7 @@
 #include <doctest/doctest.h>
 
 #include "envelope/hello.h"
-#include "tests/router/streams/mesh.h"
+#include "tests/unit/router/streams/mesh.h"
 
 namespace jetway::streams::testing {
 

@@ -3,7 +3,7 @@
 #include <doctest/doctest.h>
 
 #include "sim/workloads/stream_programs.h"
-#include "tests/router/streams/mesh.h"
+#include "tests/unit/router/streams/mesh.h"
 
 namespace jetway::streams::testing {
 

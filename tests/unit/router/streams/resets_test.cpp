@@ -1,4 +1,4 @@
-#include "tests/router/streams/pair.h"
+#include "tests/unit/router/streams/pair.h"
 
 namespace jetway::streams::testing {
 

@@ -1,7 +1,7 @@
 // Bulk streams on links that have a rate, a queue and stalls, and that lose nothing, as with TCP.
 #include <doctest/doctest.h>
 
-#include "tests/router/streams/pair.h"
+#include "tests/unit/router/streams/pair.h"
 
 namespace jetway::streams::testing {
 

@@ -2,7 +2,7 @@
 
 #include <doctest/doctest.h>
 
-#include "tests/router/streams/pair.h"
+#include "tests/unit/router/streams/pair.h"
 
 namespace jetway::streams::testing {
 

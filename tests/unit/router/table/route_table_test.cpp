@@ -5,8 +5,8 @@
 #include <array>
 
 #include "router/table/catalog_changes.h"
-#include "tests/envelope/catalogs.h"
-#include "tests/router/asking.h"
+#include "tests/unit/envelope/catalogs.h"
+#include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {
 

@@ -1,4 +1,4 @@
-// The parts of topics that decide alone. tests/sim/topics_test.cpp has whole meshes.
+// The parts of topics that decide alone. tests/unit/sim/topics_test.cpp has whole meshes.
 #include <doctest/doctest.h>
 
 #include "router/topics/filter.h"

@@ -16,7 +16,7 @@
 #include "runtime/io/sockets/dialler.h"
 #include "runtime/io/sockets/listener.h"
 #include "runtime/io/sockets/stream.h"
-#include "tests/watchdog.h"
+#include "tests/unit/watchdog.h"
 
 namespace jetway::io {
 

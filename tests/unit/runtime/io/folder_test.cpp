@@ -4,7 +4,7 @@
 #include <unistd.h>
 
 #include "runtime/io/files/file.h"
-#include "tests/runtime/io/fixtures.h"
+#include "tests/unit/runtime/io/fixtures.h"
 
 namespace jetway::io {
 

@@ -7,7 +7,7 @@
 
 #include <array>
 
-#include "tests/runtime/io/fixtures.h"
+#include "tests/unit/runtime/io/fixtures.h"
 
 namespace jetway::io {
 

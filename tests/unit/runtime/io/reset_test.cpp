@@ -1,4 +1,4 @@
-#include "tests/runtime/io/fixtures.h"
+#include "tests/unit/runtime/io/fixtures.h"
 
 namespace jetway::io {
 

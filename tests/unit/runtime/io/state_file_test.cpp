@@ -6,7 +6,7 @@
 #include <thread>
 
 #include "runtime/io/files/file_lock.h"
-#include "tests/runtime/io/fixtures.h"
+#include "tests/unit/runtime/io/fixtures.h"
 
 namespace jetway::io {
 

@@ -1,6 +1,6 @@
 #include <doctest/doctest.h>
 
-#include "tests/sim/confined_mesh.h"
+#include "tests/unit/sim/confined_mesh.h"
 
 namespace jetway::router {
 

@@ -1,6 +1,6 @@
 #include <doctest/doctest.h>
 
-#include "tests/sim/broken/seeds.h"
+#include "tests/unit/sim/broken/seeds.h"
 
 TEST_SUITE("sim.checker") {
     TEST_CASE("without the feasibility condition the simulator finds a loop") {

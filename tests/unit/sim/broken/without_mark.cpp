@@ -1,6 +1,6 @@
 #include <doctest/doctest.h>
 
-#include "tests/sim/broken/seeds.h"
+#include "tests/unit/sim/broken/seeds.h"
 
 namespace jetway::sim {
 

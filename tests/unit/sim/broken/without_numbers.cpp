@@ -1,4 +1,4 @@
-#include "tests/sim/broken/seeds.h"
+#include "tests/unit/sim/broken/seeds.h"
 
 namespace jetway::sim {
 

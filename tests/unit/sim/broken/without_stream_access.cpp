@@ -1,6 +1,6 @@
 #include <doctest/doctest.h>
 
-#include "tests/sim/broken/seeds.h"
+#include "tests/unit/sim/broken/seeds.h"
 
 TEST_SUITE("sim.access") {
     TEST_CASE("without the access check of streams, the simulator finds an excluded caller") {

@@ -1,6 +1,6 @@
 #include <doctest/doctest.h>
 
-#include "tests/sim/broken/seeds.h"
+#include "tests/unit/sim/broken/seeds.h"
 
 TEST_SUITE("sim.access") {
     TEST_CASE("if streams take no tunnel, the simulator finds one in the open") {
