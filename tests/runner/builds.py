@@ -5,10 +5,9 @@ import sys
 
 from jobs import HOUR, IN_CI, ROOT, Job, in_background
 
-LAST_RELEASE = "9d716e69"
-# Their routers also work in one mesh with today's.
-OLDER_RELEASES = ("cf4f0be4", "faf240de", "ef14ef45", "4a35586", "178577a")
-RELEASED_TESTS = ROOT / "build/released-tests"
+LAST_RELEASE = "1990577b"
+# Today's router refuses their routers. The part `packages` upgrades them, and opens their files.
+OLDER_RELEASES = ("9d716e69", "cf4f0be4", "faf240de", "ef14ef45", "4a35586")
 ENVIRONMENT = {
     "GLIBC_TUNABLES": "glibc.malloc.hugetlb=1",  # the compiler then has fewer page faults
     "NINJA_STATUS": "[%f/%t] ",
@@ -43,10 +42,6 @@ def drivers(preset: str) -> list[Job]:
     return [*program(preset), in_background(targets(preset, "test drivers", *folders))]
 
 
-def released_programs(preset: str) -> list[Job]:
-    return [configuration(preset), in_background(targets(preset, "programs for earlier releases", "tests/system/compat/all"))]
-
-
 def units(preset: str) -> list[Job]:
     return [configuration(preset), in_background(targets(preset, "unit tests", "units"))]
 
@@ -73,5 +68,3 @@ CLUSTER = [*program(), in_background(targets("release", "numbered service", "jet
 BENCHMARKS = [*program(), in_background(targets("release", "benchmarks", "tests/bench/all"))]
 STATIC = [*program(), in_background(targets("release", "static file", "jetway_static"))]
 STATIC_ARM64 = build("static file for arm64", "scripts/build-arm64", "jetway_static")
-TESTS_OF_LAST_RELEASE = build(
-    "released tests", sys.executable, "-Bm", "tests.system.compat.released_tests", LAST_RELEASE, RELEASED_TESTS)

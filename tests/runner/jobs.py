@@ -32,7 +32,6 @@ class Job:
     cores: float = 0.5  # how many it keeps busy, on average
     in_background: bool = False  # it only computes, so it yields to the jobs that have deadlines
     alone: bool = False  # it checks a rate or a latency, so no other job runs beside it
-    expected_failures: dict = dataclasses.field(default_factory=dict)  # the reason for each, by the test's name
     part: str = ""
 
 

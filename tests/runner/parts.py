@@ -5,18 +5,17 @@ import json
 import os
 import subprocess
 import sys
-import tomllib
 from collections.abc import Callable, Iterator
 
 import builds
 import counts
-from builds import LAST_RELEASE, OLDER_RELEASES, RELEASED_TESTS
+from builds import LAST_RELEASE, OLDER_RELEASES
 from jobs import HERE, HOUR, ROOT, Job, in_background
 from tiers import Tier
 
 # The time limit of each test in these folders, in seconds. They compile, install or start containers.
-LIMITS = {"tests/system/clients": 600, "tests/system/go": 600, "tests/system/cluster": 900, "tests/system/kubernetes": 900, "tests/system/packages": HOUR,
-          "tests/system/model_servers": 1500}
+LIMITS = {"tests/system/clients": 600, "tests/system/go": 600, "tests/system/cluster": 900,
+          "tests/system/kubernetes": 900, "tests/system/packages": HOUR, "tests/system/model_servers": 1500}
 # Each of these fills two cores.
 ALONE = {
     "tests/system/attacks/test_all_at_once.py",
@@ -25,7 +24,6 @@ ALONE = {
     "tests/system/faults/test_discovery.py",
 }
 ALONE_IN_LONG_RUN = {
-    "tests/system/e2e/jobs/test_operations_released.py",
     "tests/system/faults/test_crowd.py",
     "tests/system/faults/test_slow_service.py",
     "tests/system/programs/test_beside_streams.py",
@@ -83,22 +81,21 @@ def python_job(folder, pattern="test*.py", limit=60, preset="release", **environ
     )
 
 
-def python_files(folder, pattern="test*.py", root=ROOT, **how):
-    files = sorted((root / folder).rglob(pattern))
-    jobs = [python_job(file.parent.relative_to(root), file.name, **how) for file in files]
-    return [dataclasses.replace(job, folder=root) for job in jobs]
+def python_files(folder, pattern="test*.py", **how):
+    files = sorted((ROOT / folder).rglob(pattern))
+    return [python_job(file.parent.relative_to(ROOT), file.name, **how) for file in files]
 
 
-def node_job(file, root=ROOT, preset="release"):
+def node_job(file, preset="release"):
     command = ["node", "--test-reporter=tap", "--require", HERE / "watchdog.cjs", file]
-    return Job(os.path.relpath(file, root), command, counts.node, folder=root / "clients/js",
+    return Job(os.path.relpath(file, ROOT), command, counts.node, folder=ROOT / "clients/js",
                environment={"JETWAY": program_of(preset)})
 
 
-def clients(root=ROOT, preset="release"):
-    yield from (node_job(file, root, preset) for file in sorted(root.glob("clients/js/test/*.test.*js")))
-    yield from python_files("clients/python/tests", root=root, preset=preset, PYTHONPATH=str(root / "clients/python"))
-    yield from python_files("tests/system/clients", root=root, preset=preset)
+def clients(preset="release"):
+    yield from (node_job(file, preset) for file in sorted(ROOT.glob("clients/js/test/*.test.*js")))
+    yield from python_files("clients/python/tests", preset=preset, PYTHONPATH=str(ROOT / "clients/python"))
+    yield from python_files("tests/system/clients", preset=preset)
 
 
 def in_runtime(runtime: str, job: Job) -> Job:
@@ -111,7 +108,7 @@ def pythons(runtimes: tuple[str, ...], pattern: str, preset: str) -> Iterator[Jo
     return (in_runtime(runtime, job) for runtime in runtimes for job in jobs)
 
 
-def conformance(root=ROOT, preset="release"):
+def conformance(preset="release"):
     drivers = {
         "Python": ["clients/python/conformance.py"],
         "blocking Python": ["--without", "cancel", "clients/python/conformance.py", "--blocking"],
@@ -123,7 +120,7 @@ def conformance(root=ROOT, preset="release"):
             command = ["clients/conformance/run", *options, *driver]
             title = f"conformance of {name}, {router} router"
             environment = {"NODE_EXTRA_CA_CERTS": ""}  # each of hundreds of processes would parse that file
-            yield Job(title, command, counts.python, environment=environment, folder=root, expected_seconds=20)
+            yield Job(title, command, counts.python, environment=environment, expected_seconds=20)
 
 
 def simulation(seeds, *options):
@@ -143,7 +140,8 @@ def first_seeds(tier: Tier) -> list[Job]:
 def sanitizers():
     yield from units("asan")
     yield python_job("tests/unit/sim", "compare_builds.py", 600, "asan")
-    yield from python_files("tests/system/e2e", "test*.py" if is_long_run() else "test_hostile.py", limit=300, preset="asan")
+    yield from python_files("tests/system/e2e", "test*.py" if is_long_run() else "test_hostile.py",
+                            limit=300, preset="asan")
     if is_long_run():
         for file in ("test_http_rules.py", "test_sites.py", "test_addresses.py", "test_ingress_traces.py"):
             yield from python_files("tests/system/programs", file, limit=300, preset="asan")
@@ -164,22 +162,8 @@ def static() -> Iterator[Job]:
 
 
 def qemu():
-    return [python_job("tests/system/ninep", file, 600, JETWAY_QEMU="1") for file in ("test_shell.py", "test_outside.py")]
-
-
-def mixed_mesh(*releases: str) -> Iterator[Job]:
-    files = [("tests/system/compat", "test_mixed_mesh.py"), ("tests/system/e2e/jobs", "test_operations_released.py"),
-             ("tests/system/compat", "test_files_at_limits.py")]
-    if "cf4f0be4" in releases:
-        files += [("tests/system/compat", "test_mixed_backlog.py"), ("tests/system/compat", "test_mixed_topics.py"),
-                  ("tests/system/compat", "test_mixed_direct.py"), ("tests/system/compat", "test_mixed_pools.py")]
-    if "faf240de" in releases:
-        files += [("tests/system/compat", "test_mixed_confinement.py"), ("tests/system/compat", "test_mixed_standby.py")]
-    if "ef14ef45" in releases:
-        files += [("tests/system/compat", "test_mixed_revocations.py"), ("tests/system/compat", "test_released_tokens.py")]
-    for folder, file in files:
-        job = python_job(folder, file, 300, JETWAY_BUILD_RELEASED=" ".join(releases))
-        yield dataclasses.replace(job, name=f"{job.name} with {', '.join(releases)}")
+    return [python_job("tests/system/ninep", file, 600, JETWAY_QEMU="1")
+            for file in ("test_shell.py", "test_outside.py")]
 
 
 def lint_batches() -> list[Job]:
@@ -189,34 +173,6 @@ def lint_batches() -> list[Job]:
 def clang_tidy() -> list[Job]:
     command = ["scripts/lint", "clang-tidy"]
     return [in_background(Job("clang-tidy", command, unit="linters", timeout=HOUR, environment=builds.ENVIRONMENT))]
-
-
-def with_private_etc(command: list) -> list:
-    """What the command writes to /etc disappears when it ends. It needs root."""
-    script = """mount -t tmpfs tmpfs "$0" && mkdir "$0/upper" "$0/work" &&
-        mount -t overlay -o "lowerdir=/etc,upperdir=$0/upper,workdir=$0/work" overlay /etc && exec "$@" """
-    folder = ROOT / "build/private-etc"
-    folder.mkdir(exist_ok=True)
-    return ["unshare", "--mount", "sh", "-c", script, folder, *command]
-
-
-def released_tests():
-    """The last release's own tests, with today's router and libraries."""
-    root = RELEASED_TESTS
-    jobs = [*clients(root), *conformance(root)]
-    jobs.append(Job("C++ client", ["build/release/clients/cpp/tests/jetway-client-tests"], counts.cpp, folder=root))
-    for folder in ("tests/system/e2e", "tests/system/ninep", "tests/system/programs"):
-        jobs += python_files(folder, root=root)
-    expected = tomllib.loads((ROOT / "tests/system/compat/expected_failures.toml").read_text())
-    if unknown := set(expected) - {job.name for job in jobs}:
-        sys.exit(f"test: expected_failures.toml names {', '.join(unknown)}, which {LAST_RELEASE} doesn't have")
-    for job in jobs:
-        if job.name.startswith("tests/system/programs/") and os.geteuid() == 0:  # they and their routers write to /etc
-            job.command = with_private_etc(job.command)
-        listed = expected.get(job.name, {})
-        failing = {test: why for test, why in listed.items() if not why.startswith(("It hangs", "It races"))}
-        job.environment = {**job.environment, "JETWAY_SKIPPED_TESTS": " ".join(listed.keys() - failing.keys())}
-        yield dataclasses.replace(job, name=f"{LAST_RELEASE}: {job.name}", expected_failures=failing)
 
 
 def soak():
@@ -243,7 +199,7 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
     costs = Job("costs", ["tests/bench/costs"], counts.python, alone=True)
 
     def folder(name: str) -> Callable[[], list[Job]]:
-        return lambda: python_files(f"tests/{name}", preset=preset)
+        return lambda: python_files(f"tests/system/{name}", preset=preset)
 
     def one(job: Job) -> Callable[[], list[Job]]:
         return lambda: [job]
@@ -257,11 +213,11 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
         "clients": Part(lambda: clients(preset=preset), drivers),
         "conformance": Part(lambda: conformance(preset=preset), drivers),
         "sim": Part(lambda: first_seeds(tier), optimized, setup="--quick"),
-        "compat": Part(folder("compat"), program + builds.released_programs(preset), Tier.CI, setup="--test"),
+        "compat": Part(folder("compat"), program, Tier.CI, setup="--test"),
         "attacks": Part(folder("attacks"), drivers, Tier.CI, setup="--test"),
         "go": Part(folder("go"), program, Tier.CI),
         "uvloop": Part(lambda: pythons(("system+uvloop",), "test_loops.py", preset), program, Tier.CI),
-        "runner": Part(folder("runner"), [], Tier.CI, setup="--test"),
+        "runner": Part(lambda: python_files("tests/runner", preset=preset), [], Tier.CI, setup="--test"),
         "sanitized-parsers": Part(lambda: units("asan", f"({'|'.join(builds.PARSERS)})"), builds.SANITIZED_PARSERS,
                                   Tier.CI),
         "package-check": Part(one(python_job("tests/system/packages", "short_check.py")), builds.STATIC, Tier.CI),
@@ -270,21 +226,19 @@ def all_parts(preset: str = "release", tier: Tier = Tier.FIRST) -> dict[str, Par
         "lint-batches": Part(lint_batches, [], Tier.CI),
         "sanitizers": Part(sanitizers, builds.CLIENTS + optimized + builds.SANITIZED, Tier.ALL, mostly_waits=True,
                            setup="--ci"),
-        "mixed-mesh": Part(lambda: mixed_mesh(LAST_RELEASE), [*optimized, last], Tier.ALL, mostly_waits=True,
-                           setup="--ci"),
+        "mixed-mesh": Part(lambda: python_files("tests/system/mixed_mesh", limit=300, preset=preset),
+                           [*program, last, older[0]], Tier.ALL, mostly_waits=True, setup="--ci"),
         "mutations": Part(lambda: units("release", "mutations"), builds.MUTATIONS, Tier.ALL, setup="--quick"),
         "joined": Part(lambda: joined(preset), program, Tier.ALL, mostly_waits=True, setup="--test"),
         "pythons": Part(lambda: pythons(PYTHON_RUNTIMES, "test*.py", preset), program, Tier.ALL, mostly_waits=True,
                         setup="--test"),
         "benchmarks": Part(lambda: [costs, python_job("tests/bench", "check_scripts.py")], builds.BENCHMARKS, Tier.ALL),
-        "older-releases": Part(lambda: mixed_mesh(*OLDER_RELEASES), optimized + older, Tier.ALL),
-        "released-tests": Part(released_tests, [*builds.drivers("release"), builds.TESTS_OF_LAST_RELEASE], Tier.ALL,
-                               mostly_waits=True),
         "qemu": Part(qemu, optimized, Tier.ALL),
-        "cluster": Part(one(python_job("tests/system/cluster")), builds.CLUSTER, Tier.ALL),  # the files share a Docker engine
+        # Its files share a Docker engine.
+        "cluster": Part(one(python_job("tests/system/cluster")), builds.CLUSTER, Tier.ALL),
         "kubernetes": Part(one(python_job("tests/system/kubernetes")), builds.STATIC, Tier.ALL),
         "model-servers": Part(one(python_job("tests/system/model_servers")), optimized, Tier.ALL, setup="--test"),
-        "packages": Part(one(python_job("tests/system/packages")), [*builds.STATIC, last, *older[:4]], Tier.ALL),
+        "packages": Part(one(python_job("tests/system/packages")), [*builds.STATIC, last, *older], Tier.ALL),
         "static": Part(static, [*builds.STATIC, builds.STATIC_ARM64], Tier.ALL, mostly_waits=True),
         "arm64": Part(one(Job("arm64", ["scripts/test-arm64"], timeout=3 * HOUR)), [], Tier.ALL),
         "fuzz": Part(one(Job("fuzz targets", ["scripts/fuzz", "0"], timeout=3 * HOUR)), [], Tier.ALL),

@@ -8,17 +8,18 @@ from jobs import ROOT, Job
 from parts import Part
 
 # Their tests need the builds of the part that has the folder's name.
-FOLDERS_OF_PARTS = ("faults", "attacks", "compat", "clients", "go", "runner", "cluster", "kubernetes", "packages")
+FOLDERS_OF_PARTS = ("faults", "attacks", "compat", "mixed_mesh", "clients", "go", "runner", "cluster", "kubernetes",
+                    "packages")
 
 
 def unit_tests(path: Path, preset: str) -> Part | None:
     """The tests of router/jobs/job_wire.cpp are in tests/unit/router/jobs, or else in the nearest folder above it."""
-    mirrored = path if path.parts[0] == "tests" else "tests" / path
-    folders = [folder for folder in (mirrored, *mirrored.parents) if len(folder.parts) > 1]
+    mirrored = path if path.parts[0] == "tests" else "tests/unit" / path
+    folders = [folder for folder in (mirrored, *mirrored.parents) if len(folder.parts) > 2]
     folder = next((folder for folder in folders if any((ROOT / folder).glob("*_test.cpp"))), None)
     if folder is None:
         return None
-    label = "-".join(["units", *folder.parts[1:]])
+    label = "-".join(["units", *folder.parts[2:]])
     sources = f"*{path}" if path.name.endswith("_test.cpp") else f"*{folder}/*"
     return Part(lambda: parts.units(preset, label, f"--source-file={sources}"),
                 [builds.configuration(preset), builds.targets(preset, label, label)], setup="--quick")
@@ -31,7 +32,7 @@ def script_tests(path: Path, preset: str, known: dict[str, Part]) -> Part | None
 
     jobs: list[Job] = [parts.node_job(file, preset=preset) for file in found("*.test.js")]
     jobs += [parts.python_job(file.parent.relative_to(ROOT), file.name, preset=preset) for file in found("test_*.py")]
-    owner = known[next((name for name in FOLDERS_OF_PARTS if path.is_relative_to(f"tests/{name}")), "e2e")]
+    owner = known[next((name for name in path.parts[1:3] if name in FOLDERS_OF_PARTS), "e2e").replace("_", "-")]
     for job in jobs:
         job.alone = job.alone or owner.tier == parts.Tier.ALL  # they share a container engine
     return Part(lambda: jobs, owner.builds, owner.tier, setup=owner.setup) if jobs else None

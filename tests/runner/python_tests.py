@@ -77,9 +77,6 @@ class WatchedSuite(unittest.TestSuite):
         for test in super().__iter__():
             if self.result.shouldStop:
                 return
-            if test.id() in os.environ.get("JETWAY_SKIPPED_TESTS", "").split():
-                self.result.addSkip(test, "it would hang or race: see tests/system/compat/expected_failures.toml")
-                continue
             self.current = test
             start_watchdog(test.id(), max(self.limit, declared_limit(test)), self.result)
             problems = len(self.result.problems())

@@ -3,37 +3,23 @@
 import collections
 import re
 
-from assertions import OTHER, assertions_first
+from assertions import assertions_first
 from counts import Counts
 
 MISSING = ": missing: "  # in the reason for a skip, if a tool is not installed or a download has failed
 SHOWN_LINES = 300
 REASON_WIDTH = 300  # the summary repeats the first failed assertion of each job
 REASON_LINES = 12  # or the end of its output, if it has no assertions
-SUBTEST_PARAMETERS = re.compile(r"^([\w.]+) [\[(].*")
 PASSED_NODE_TEST = re.compile(r"^ *# Subtest: .*\n *ok \d+ .*\n +---\n(?: +\w+: .*\n)* +\.\.\.\n", re.MULTILINE)
-
-
-def fails_as_expected(outcome):
-    """Whether exactly the listed tests have failed, and the job had no other problem, such as a timeout."""
-    names = re.findall(r"^FAILED (.*)$", assertions_first(outcome.output), re.MULTILINE)
-    failed = {SUBTEST_PARAMETERS.sub(r"\1", name) for name in names}
-    return failed == set(outcome.job.expected_failures) and not OTHER.search(outcome.output)
 
 
 def judge(outcome, in_ci):
     """The counts of a job. It has also failed if it ends badly or finds no tests."""
     counts = outcome.job.count(outcome.output) or Counts(int(outcome.exit_code == 0))
-    ends_badly = outcome.exit_code != 0
-    if expected := outcome.job.expected_failures:
-        ends_badly = not fails_as_expected(outcome)
-        if not ends_badly:
-            counts.failed = 0
-            counts.skipped += [f"{test}: fails as expected: {reason}" for test, reason in expected.items()]
     if in_ci:
         counts.failed += sum(MISSING in skip for skip in counts.skipped)
         counts.skipped = [skip for skip in counts.skipped if MISSING not in skip]
-    if ends_badly or not (counts.passed or counts.skipped):
+    if outcome.exit_code != 0 or not (counts.passed or counts.skipped):
         counts.failed = max(counts.failed, 1)
     return counts
 
@@ -78,8 +64,6 @@ class Report:
         self.reasons[outcome.job.name] = [f"    | {line[:REASON_WIDTH]}" for line in reason]
         print(excerpt(output))
         why = f"exit code {outcome.exit_code}" if outcome.exit_code else "it ran no test, or a tool is missing"
-        if outcome.job.expected_failures:
-            why = f"exactly these were expected to fail: {', '.join(outcome.job.expected_failures)}"
         print(f"    {why}; the whole output is in {log}")
 
     def times(self, total_seconds: float) -> str:

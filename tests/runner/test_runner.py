@@ -145,20 +145,6 @@ class TestFiles(WithFolder):
         outcome = self.run_python("def test_crashes(self): os.kill(os.getpid(), signal.SIGKILL)")
         self.assertEqual(outcome.output, "=== test_sample.Sample.test_crashes\nended by a signal: Killed\n")
 
-    def test_exactly_the_expected_failures_must_fail(self):
-        outcome = self.run_python("""
-            def test_a(self): pass
-            def test_b(self): self.fail()
-            def test_c(self):
-                with self.subTest(number=1): self.fail()
-        """)
-        for names, is_failure in (("b", True), ("abc", True), ("bc", False)):
-            outcome.job.expected_failures = {f"test_sample.Sample.test_{name}": "why" for name in names}
-            self.assertEqual(bool(judge(outcome, in_ci=True).failed), is_failure, names)
-        self.assertIn("test_sample.Sample.test_b: fails as expected: why", judge(outcome, in_ci=True).skipped)
-        outcome.output += "left behind: 1 sleep\n"
-        self.assertTrue(judge(outcome, in_ci=True).failed)
-
     def test_a_file_without_tests_fails(self):
         self.assertEqual(judge(self.run_python("pass"), in_ci=False), counts.Counts(0, 1))
 

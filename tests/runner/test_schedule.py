@@ -84,18 +84,18 @@ class Choice(unittest.TestCase):
         return [job for part in parts for job in part.jobs()]
 
     def test_the_lists_name_only_jobs_that_exist(self):
-        programs = re.findall(r"^jetway_test\((\w+) ", (ROOT / "tests/CMakeLists.txt").read_text(), re.M)
+        programs = re.findall(r"^jetway_test\((\w+) ", (ROOT / "tests/unit/CMakeLists.txt").read_text(), re.M)
         known = [*names(self.jobs(Tier.CI)), *(f"release units: {program}" for program in programs)]
         self.assertEqual(
             [one for one in (*LEFT_TO_CI, *ALONE, *ALONE_IN_LONG_RUN) if not fnmatch.filter(known, one)], []
         )
 
-    def test_ci_runs_every_file_that_needs_no_containers_or_model_servers(self):
+    def test_ci_runs_every_file_that_needs_no_containers_releases_or_model_servers(self):
         files = {file.relative_to(ROOT) for file in ROOT.glob("tests/**/test_*.py")}
         known = names(self.jobs(Tier.CI))
         self.assertEqual(
-            {file.parts[1] for file in files if str(file) not in known},
-            {"cluster", "kubernetes", "model_servers", "packages"},
+            {file.parts[2] for file in files if str(file) not in known},
+            {"cluster", "kubernetes", "mixed_mesh", "model_servers", "packages"},
         )
 
     def test_the_first_tier_has_tests_of_each_group(self):

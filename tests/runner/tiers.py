@@ -17,7 +17,7 @@ class Tier(enum.IntEnum):
 
 
 def files(folder: str, names: str) -> list[str]:
-    return [f"tests/{folder}/test_{name}.py" for name in names.split()]
+    return [f"tests/system/{folder}/test_{name}.py" for name in names.split()]
 
 
 # The first tier leaves out these long jobs of its parts. A shorter job tests each of their features.
@@ -27,10 +27,10 @@ LEFT_TO_CI = [
     *files("e2e/configuration", "durability"),
     *files("e2e/jobs", "map_mishaps operations operations_faults"),
     *files("e2e/membership", "advice slow_issuer standby_faults"),
-    *files("e2e/messages", "guarantees older_senders"),
+    *files("e2e/messages", "guarantees outcomes plain_senders"),
     *files("e2e/names", "dns_messages"),
     *files("e2e/topics", "topic_access topic_restarts"),
-    *files("ninep", "replicas"),
+    *files("ninep", "ctl replicas"),
     *files("programs", "http_rules ingress pipeline programs resolvers restarts sites web_page"),
     *files("faults", "agent_stops bad_wire crowd direct_nat discovery farm_outages outages"),
     *files("clients", "cpp install js restarts types"),

@@ -1,8 +1,3 @@
-if(JETWAY_FUZZ)
-  add_subdirectory(fuzz)
-  return()
-endif()
-
 add_library(test_main OBJECT main.cpp)  # doctest itself, built only once
 target_link_libraries(test_main PUBLIC jetway_flags doctest::doctest test_root)
 target_compile_options(test_main PRIVATE -O0)
@@ -13,14 +8,11 @@ target_compile_definitions(jetway_testing PRIVATE DOCTEST_CONFIG_SUPER_FAST_ASSE
 file(CONFIGURE OUTPUT root.cpp CONTENT "extern const char source_root[] = R\"(${PROJECT_SOURCE_DIR})\";\n")
 add_library(test_root STATIC ${CMAKE_CURRENT_BINARY_DIR}/root.cpp)
 
-add_library(jetway-input-delays MODULE fixtures/input_delays.cpp)
-target_link_libraries(jetway-input-delays PRIVATE ${CMAKE_DL_LIBS})
-
 # Together, these two have the programs that ctest runs.
 add_custom_target(units)
 add_custom_target(mutations)
 
-# Builds the test program of a module from tests/PATH/*.cpp, and from the sub-folders after FOLDERS. ctest runs it
+# Builds the test program of a module from tests/unit/PATH/*.cpp, and from the sub-folders after FOLDERS. ctest runs it
 # as one test. It has the name of the module's library.
 function(jetway_test path)
   cmake_parse_arguments(test "" "" FOLDERS ${ARGN})
@@ -108,12 +100,10 @@ jetway_test(runtime/client jetway_client)
 jetway_test(cli jetway_cli)
 
 if(JETWAY_SANITIZE)
-  add_subdirectory(fuzz)
   add_subdirectory(scenarios)
   return()  # a sanitizer would find nothing new in the other tests
 endif()
 
-add_subdirectory(faults)
 add_executable(test_layers layers_test.cpp)
 target_link_libraries(test_layers PRIVATE test_main)
 target_compile_options(test_layers PRIVATE -Og)

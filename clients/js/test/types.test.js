@@ -20,7 +20,6 @@ const PROGRAMS = {
   "documented.mts": "../../tests/system/clients/typed/documented.mts",
   "subclasses.mts": "../../tests/system/clients/typed/subclasses.mts",
   "created.mts": "../../tests/system/clients/typed/created.mts",
-  "earlier.mts": "../../tests/system/compat/178577a/client_types.mts",
 };
 
 function membersOf(object) {

@@ -6,5 +6,5 @@ set_source_files_properties(main.cpp PROPERTIES COMPILE_OPTIONS -O0)  # it has t
 set_target_properties(jetway-numbered PROPERTIES UNITY_BUILD OFF)
 
 # The C++ receiver of tests/system/clients/test_backlog.py.
-jetway_client_program(jetway-stage ../fixtures/backlog/stage.cpp)
+jetway_client_program(jetway-stage ../../fixtures/backlog/stage.cpp)
 jetway_client_for_tests(jetway-stage)

@@ -1,4 +1,4 @@
-"""The ctl lines, addresses and /svc files of df4afa6, with diod as the 9P server.
+"""The ctl lines, addresses and /svc files, with diod as the 9P server.
 
 The router is at 10.0.0.1 and the servers at 10.0.0.2 to 10.0.0.4, each in a network namespace of the test.
 """

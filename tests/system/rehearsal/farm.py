@@ -10,7 +10,8 @@ from tests.system.rehearsal.maps import RETRIES
 
 TRAINER = "-- python3 /root/programs.py trainer"
 ENCODER = "-- jetway serve encode --files --exec 'exec python3 -m tests.system.rehearsal.maps {}'"
-MODEL = "--register llm=http://127.0.0.1:{0} --slots {1} --drain-timeout 1m -- python3 -m tests.system.rehearsal.models {0}"
+MODEL = ("--register llm=http://127.0.0.1:{0} --slots {1} --drain-timeout 1m -- "
+         "python3 -m tests.system.rehearsal.models {0}")
 # Each agent has a service and arguments.
 AGENTS = {"trainer1": ("train", TRAINER), "trainer2": ("train", TRAINER),
           "encoder1": ("encode", ENCODER.format("")), "encoder2": ("encode", ENCODER.format("")),

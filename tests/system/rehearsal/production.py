@@ -13,9 +13,9 @@ from tests.fixtures.systems.system import System, jetway_packages, libraries_of,
 from tests.system.rehearsal.farm import AGENTS, TOKENS, Farm
 from tests.system.rehearsal.layout import CALLERS, MEMBERS, PUBLIC, RESTARTING, SERVERS, SITES, site_of
 
-RELEASE = "9d716e69"
 PROGRAMS = {f"/root/{path}": pathlib.Path(__file__).with_name(path.rpartition("/")[2]).read_text()
-            for path in ("programs.py", *(f"tests/system/rehearsal/{name}.py" for name in ("journal", "maps", "models")))}
+            for path in ("programs.py",
+                         *(f"tests/system/rehearsal/{name}.py" for name in ("journal", "maps", "models")))}
 FARM_LOADS = ["farm", "maps", "completions", "stages", "publisher"]
 WAIT_FOR_FARM = [*FARM_LOADS, "viewer"]
 PACKAGES = {**dict.fromkeys(SERVERS, ["postgresql"]),
@@ -85,7 +85,8 @@ class Production:
         """With an odd seed, the town's NAT chooses random ports, so that the sites get no direct link.
 
         The systems get copies of all packages and programs, so a later build doesn't affect them."""
-        first = jetway_packages(releases.source(RELEASE), releases.build(RELEASE)) if starts_old else packages
+        last = releases.LAST
+        first = jetway_packages(releases.source(last), releases.build(last)) if starts_old else packages
         libraries = [*libraries_of(router_package(first)), *libraries_of(router_package(packages)), "libfaketime"]
         self.lifetime, self.has_farm, self._read = lifetime, False, dict.fromkeys(SITES, 0)
         self.internet = Internet(drops_unsolicited=True)

@@ -1,4 +1,4 @@
-"""`jetway standby`: docs/production.md. tests/system/faults/test_lost_issuer.py has the loss of the issuer under load."""
+"""`jetway standby`: docs/production.md. faults/test_lost_issuer.py has the loss of the issuer under load."""
 
 import base64
 import hashlib

@@ -1,4 +1,4 @@
-"""What programs of 9d716e69 rely on beyond names: where messages go, whether they wait, and which errors come.
+"""Where messages go, whether they wait, and which errors come.
 
 A message that waits for a successor shows in its outcome, since an instance that starts afterwards gets it.
 """

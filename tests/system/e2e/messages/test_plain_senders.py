@@ -1,4 +1,4 @@
-"""Senders that take no allowances, like the libraries up to 0.4.0: docs/protocol.md, "Flow control"."""
+"""Senders that take no allowances, like a small client of one's own: docs/protocol.md, "Flow control"."""
 
 import threading
 
@@ -8,7 +8,7 @@ from tests.fixtures.mesh import Mesh
 from jetway.blocking import Client
 
 
-class OlderSenders(TestCase):
+class PlainSenders(TestCase):
     def test_a_slow_service_holds_them_no_longer_than_the_hold_timeout(self):
         mesh = Mesh(self.world)
         mesh.init()

@@ -1,5 +1,5 @@
 # For `promtool test rules`: each alert fires for the series that is bad, and not for the one that is good.
-rule_files: [../../../deploy/alerts.yml]
+rule_files: [../../../../deploy/alerts.yml]
 tests:
   - interval: 1m
     input_series:

@@ -1,6 +1,7 @@
 """Pastes the README and the first tutorial into Bash, and compares what they print.
 
-tests/system/cluster/test_compose.py pastes the README's cluster, and tests/system/packages its examples for installed machines.
+tests/system/cluster/test_compose.py pastes the README's cluster,
+and tests/system/packages its examples for installed machines.
 """
 
 import os
