@@ -2,7 +2,7 @@
 #
 #     cmake -S clients/cpp -B build && cmake --build build && cmake --install build
 cmake_minimum_required(VERSION 3.14)
-project(jetway-client VERSION 0.6.0 LANGUAGES CXX)
+project(jetway-client VERSION 0.7.0 LANGUAGES CXX)
 
 string(COMPARE EQUAL "${CMAKE_SOURCE_DIR}" "${CMAKE_CURRENT_SOURCE_DIR}" is_alone)
 option(JETWAY_CLIENT_EXAMPLES "build the examples" ${is_alone})

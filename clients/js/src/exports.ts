@@ -13,4 +13,4 @@ export { Extension, Timestamp } from "./extensions.js";
 export { frame, frames, Jetway, VERSION } from "./legacy.js";
 
 /** The release of this library. */
-export const version: string = "0.6.0";
+export const version: string = "0.7.0";

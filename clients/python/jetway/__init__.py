@@ -12,7 +12,7 @@ from .protocol import Envelope, JetwayError, Reply
 from .pubsub import Subscription as Subscription
 from .subscriber import Message as Message  # not in __all__, where they could replace a program's own names
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 
 __all__ = ["Client", "Envelope", "JetwayError", "Reply",
            # Deprecated:
