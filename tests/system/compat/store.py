@@ -26,12 +26,15 @@ access:
 services:
   - {name: render, policy: pool, wait: 10m, reruns: 2}
 """
+RULES_WITH_WAIT = RULES + '  - {name: "*", wait: 20s}\n'
 LIMITS = ("--offer", "upper", "--call", "log-*")
 AGENT_ARGS = "--restart --label zone=a -- jetway serve upper --exec 'tr a-z A-Z'"
 MAP_FILES = ("single.txt", "tree/no-extension", "tree/inner/two.dots.txt")
 MAP_LINES = "one\ntwo words\none\n"
 PAGES = 'mkdir "$JETWAY_OUT/empty" "$JETWAY_OUT/1"; cat "$JETWAY_IN" >"$JETWAY_OUT/1/$JETWAY_HEADER_DPI"'
 SLOW_POLICY = "pool wait=10m reruns=2 spread=all queries=direct"
+NEAR_POLICY = "pool spread=nearest"
+INBOX_POLICY = "nearest wait=10m"
 SERVER_OPTIONS = ("--slots", 3, "--rewrite-host", "--finish-requests")
 
 
@@ -133,6 +136,34 @@ def start_granted_job(mesh: Mesh) -> None:
     until(begun.exists, 30, "the job's start")
 
 
+def start_flow(mesh: Mesh) -> None:
+    """The handler of the first message never ends, so the second one waits in the flow."""
+    hub, begun = mesh.routers["hub"], mesh.world.folder / "inbox-begun.log"
+    consumer = mesh.world.process("inbox", BINARY, "serve", "inbox", "--exec", f"touch {begun}; exec sleep 600",
+                                  "--jobs", 1, "--socket", mesh.socket("laptop"))
+    mesh.world.stack.callback(consumer.kill)
+    until(lambda: hub.ask("lookup", service="inbox")["instances"], 30, "the consumer")
+    mesh.output("hub", "policy", "inbox", *INBOX_POLICY.split())
+    mesh.await_settled()
+    for text in ("begun message", "waiting message"):
+        mesh.output("hub", "send", "inbox", text)
+    until(begun.exists, 30, "the handler's start")
+
+
+def use_plain_seed(world: World) -> None:
+    """Only the members of a mesh without TLS store their seeds."""
+    (world.folder / "plain").mkdir()
+    seed, other = free_address(), free_address()
+    file = world.write("plain/deployment.yml", f"""\
+state: state
+seeds: ["{seed}"]
+machines: {{seed: {{listen: "{seed}"}}, other: {{listen: "{other}"}}}}
+""")
+    routers = [world.router(file, machine).ready() for machine in ("seed", "other")]
+    until(lambda: "seeds" in (world.folder / "plain/state/other.members.json").read_text(), 30, "the stored seeds")
+    assert [router.end() for router in routers] == [None, None]
+
+
 def use(mesh: Mesh) -> None:
     world, at_issuer = mesh.world, ("--file", mesh.file("hub"))
     mesh.init("--lifetime", "100d")
@@ -143,7 +174,7 @@ def use(mesh: Mesh) -> None:
     mesh.await_settled()
     mesh.output("hub", "roles", "laptop", "--add", "ci", *at_issuer)
     mesh.output("hub", "revoke", "lost", *at_issuer)
-    for text in (FIRST_RULES, RULES):
+    for text in (FIRST_RULES, RULES_WITH_WAIT):
         mesh.output("hub", "apply", world.write("mesh.yml", text), "--yes", *at_issuer)
     mesh.output("laptop", "register", "db", "tcp://127.0.0.1:1")
     mesh.output("laptop", "policy", "db", "random", "domain=db.internal", "outage_timeout=15m")
@@ -160,7 +191,9 @@ def use(mesh: Mesh) -> None:
     use_confined_members(mesh)
     mesh.output("hub", "standby", "second", *at_issuer)  # waits until the copy is complete
 
+    mesh.output("hub", "policy", "near", *NEAR_POLICY.split())
     start_granted_job(mesh)
+    start_flow(mesh)
     hub.client().send("render", "kept job", reply_to="results@hub", id=7)
     until(lambda: [row for row in hub.ask("pools")["pools"] if row["waiting"]], what="the waiting job")
     assert (laptop.end(), mesh.routers["second"].end(), hub.end()) == (None, None, None)
@@ -169,6 +202,7 @@ def use(mesh: Mesh) -> None:
 def store(source: Path, folder: Path) -> None:
     began = time.time()
     with clock_at(START), contextlib.closing(World(joined=False)) as world:
+        use_plain_seed(world)
         use(Mesh(world))
         world.write("stopped-at", f"{START + time.time() - began + 1:.0f}\n")
         made_at_each_start = shutil.ignore_patterns("*.log", "*.sock", "*.lock", "python.zip")

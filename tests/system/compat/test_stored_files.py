@@ -8,7 +8,8 @@ import shutil
 import msgpack
 
 from tests.system.compat.store import (
-    FIRST_RULES, RULES, SLOW_POLICY, restore_attributes, run_map_of_folders, run_maps, start_unit,
+    FIRST_RULES, INBOX_POLICY, RULES, RULES_WITH_WAIT, SLOW_POLICY, restore_attributes, run_map_of_folders, run_maps,
+    start_unit,
 )
 from tests.system.compat.stored_mesh import HERE, StoredMesh
 from tests.fixtures.harness import BINARY, run_jetway, time_limit, until
@@ -23,6 +24,7 @@ class StoredFiles:
     """The tests for every release."""
 
     members = ("hub", "laptop", "lost")
+    rules = RULES
     decisions = ("tcp://127.0.0.1:1", "random outage_timeout=15m domain=db.internal")
 
     @property
@@ -36,7 +38,7 @@ class StoredFiles:
         self.assertNotIn("warning", self.succeeds(run_jetway("check", self.file("laptop"))))
         for _ in range(2):  # the second start reads what today's router has saved
             laptop = self.start("laptop")
-            self.assertEqual(self.succeeds(self.at("laptop", "config", "--yaml")), RULES)
+            self.assertEqual(self.succeeds(self.at("laptop", "config", "--yaml")), self.rules)
             members = json.loads(self.at("laptop", "members", "--json").stdout)["members"]
             self.assertEqual({row["machineId"] for row in members}, set(self.members))
             (revocation,) = [row for row in laptop.ask("certificates")["revocations"] if row["machineId"] == "lost"]
@@ -235,3 +237,28 @@ class Of9d716e69(OfCf4f0be4):
         self.assertEqual(names(), ["1", "1/300", "empty"])
         self.assertEqual(len(run_map_of_folders(self.world, hub.socket, "--update", dpi=600)), 2)
         self.assertEqual(names(), ["1", "1/600", "empty"])
+
+
+class Of1990577b(Of9d716e69):
+    release = "1990577b"
+    rules = RULES_WITH_WAIT
+    decisions = (*Of9d716e69.decisions, "pool spread=nearest", INBOX_POLICY)
+
+    def test_calls_wait_as_long_as_the_shared_file_or_else_the_deployment_file_says(self):
+        def wait():
+            return json.loads(self.succeeds(self.at("hub", "config", "--json")))
+
+        self.start("hub")
+        print(wait())
+
+    def test_a_message_in_a_flow_reaches_the_next_consumer(self):
+        self.start("hub")
+        consumer = self.start("laptop").client("inbox", timeout=60)
+        self.assertEqual(consumer.receive(timeout=60).data, "waiting message")
+
+    def test_a_member_without_tls_keeps_its_seeds(self):
+        folder = self.world.folder / "plain"
+        stored = json.loads((folder / "state/other.members.json").read_text())
+        self.assertIsNone(self.world.router(folder / "deployment.yml", "other").ready().end())
+        saved = json.loads((folder / "state/other.members.json").read_text())
+        self.assertEqual((saved["seeds"], saved["addresses"]), (stored["seeds"], stored["addresses"]))
