@@ -136,7 +136,7 @@ jetway_room(runtime/daemon cold jetway_config jetway_discovery jetway_enrollment
 jetway_separate_unit(jetway_daemon sockets runtime/daemon/streams/ runtime/daemon/dns/ runtime/daemon/admin/)
 set_source_files_properties(runtime/daemon/log.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # jetway_static replaces it
 jetway_room(runtime/ingress rare jetway_ingress jetway_client jetway_daemon)
-include(scripts/cmake/embedding.cmake)
+target_compile_features(jetway_daemon INTERFACE cxx_std_20)  # for programs with a router inside
 add_subdirectory(cli)
 if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug" AND NOT JETWAY_SANITIZE)
   # Every envelope goes through this code. So these files are compiled one by one: in a group, g++

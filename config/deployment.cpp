@@ -7,7 +7,6 @@
 
 #include "base/near_miss.h"
 #include "config/access.h"
-#include "config/inherited_lists.h"
 #include "config/machine.h"
 #include "config/settings.h"
 #include "config/start_warnings.h"
@@ -355,14 +354,14 @@ std::vector<MachineDraft> read_machines(const YamlNode& node, const YamlNode* de
         problems.add(node.place, "machines: expected at least one machine");
     }
     const RuleIndex default_rules(defaults.router.access.rules);
-    InheritedLists lists(defaults, seeds_with_tls(default_seeds), node.keys.size());
+    const base::SharedList<Address> tls_seeds = seeds_with_tls(default_seeds);
     machines.reserve(node.keys.size());
     for (std::size_t i = 0; i < node.keys.size(); ++i) {
         const YamlNode& name = node.keys[i];
         if (name.text != any_machine) {
             check_name(name.text, name.place, "a machine", problems);
         }
-        machines.push_back(read_machine(name, node.items[i], lists.defaults(), problems));
+        machines.push_back(read_machine(name, node.items[i], defaults, problems));
         MachineConfig& machine = machines.back().config;
         if (node.items[i].find("access") != nullptr) {
             check_access(machine, RuleIndex(machine.router.access.rules.get()), problems);
@@ -371,9 +370,8 @@ std::vector<MachineDraft> read_machines(const YamlNode& node, const YamlNode* de
         }
         if (machine.security.network_tls && problems.empty()) {
             const YamlNode* seeds = node.items[i].find("seeds");
-            machine.seeds = seeds != nullptr ? seeds_with_tls(seeds) : lists.tls_seeds();
+            machine.seeds = seeds != nullptr ? seeds_with_tls(seeds) : tls_seeds;
         }
-        lists.mark(node.items[i], machine);
     }
     return machines;
 }
@@ -391,7 +389,7 @@ const MachineConfig* Deployment::find(std::string_view name) const {
 
 std::optional<MachineConfig> Deployment::machine(const std::string& name) const {
     if (const MachineConfig* listed = find(name)) {
-        return with_whole_lists(*listed, machines);
+        return *listed;
     }
     std::optional<MachineConfig> other = others;
     if (other) {

@@ -83,8 +83,6 @@ struct Listener {
     friend bool operator==(const Listener&, const Listener&) = default;
 };
 
-using NinepListener = Listener;  // for programs that embed a router
-
 // `admin`: where the router answers metrics and control requests over HTTP.
 struct Admin {
     // Neither Debian's /etc/services nor Prometheus' list of ports has another use for it.

@@ -54,8 +54,8 @@ MachineConfig SharedConfig::combine(MachineConfig own) const {
     router::Options& router = own.router;
     router.keeps_members = true;
     router.wait = file_.wait.value_or(router.wait);
-    router.access.rules.insert(router.access.rules.begin(), file_.access.begin(),
-                               file_.access.end());
+    router.access.rules.edit().insert(router.access.rules.edit().begin(), file_.access.begin(),
+                                      file_.access.end());
     router.access.state_readers = file_.state_readers;
     if (router.access.state_readers) {
         router.access.state_readers->push_back(issuer_);  // `apply` asks every router

@@ -184,12 +184,12 @@ private:
         const auto add = [&](YamlNode& from, std::size_t i) {
             const auto [at, is_new] = positions.emplace(from.keys[i].text, positions.size());
             if (is_new) {
-                map.node.keys.push_back(std::move(from.keys[i]));
-                map.node.items.push_back(std::move(from.items[i]));
+                map.node.keys.push_back(std::move(from.keys.edit()[i]));
+                map.node.items.push_back(std::move(from.items.edit()[i]));
             } else if (&from == &own) {
-                from.keys[i].merge_rank = map.node.keys[at->second].merge_rank;
-                map.node.keys[at->second] = std::move(from.keys[i]);
-                map.node.items[at->second] = std::move(from.items[i]);
+                from.keys.edit()[i].merge_rank = map.node.keys[at->second].merge_rank;
+                map.node.keys.edit()[at->second] = std::move(from.keys.edit()[i]);
+                map.node.items.edit()[at->second] = std::move(from.items.edit()[i]);
             }
         };
         for (std::size_t i = 0; i < map.keys_before_merge; ++i) {
@@ -204,7 +204,7 @@ private:
             }
             const std::uint32_t first_rank = last_rank + 1;
             for (std::size_t i = 0; i < source.keys.size(); ++i) {
-                source.keys[i].merge_rank += first_rank;
+                source.keys.edit()[i].merge_rank += first_rank;
                 last_rank = std::max(last_rank, source.keys[i].merge_rank);
                 add(source, i);
             }

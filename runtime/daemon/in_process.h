@@ -79,6 +79,4 @@ private:
     std::uint64_t last_call_ = 0;
 };
 
-using InProcess = InProcessClient;  // its earlier name, which programs with a router inside use
-
 }  // namespace jetway::daemon

@@ -242,32 +242,6 @@ private:
     io::Timer timer_;
 };
 
-// See RunOptions::is_needed.
-class DeferredStop {
-public:
-    DeferredStop(io::Loop& loop, Server& server, const RunOptions& options)
-        : timer_(loop,
-                 [this, &loop, &server, &options] {
-                     options.is_needed(server.router(), loop.now())
-                         ? timer_.set(loop.now() + interval)
-                         : void(::raise(SIGTERM));
-                 }),
-          signals_(loop, {SIGUSR1}, [this, &loop](int) { timer_.set(loop.now() + interval); }) {}
-
-private:
-    static constexpr base::Duration interval = std::chrono::milliseconds(20);
-
-    io::Timer timer_;
-    io::Signals signals_;
-};
-
-struct DrainSignal {
-    DrainSignal(io::Loop& loop, Server& server)
-        : signals(loop, {SIGUSR2}, [&server](int) { server.drain(); }) {}
-
-    io::Signals signals;
-};
-
 }  // namespace
 
 int run(const RunOptions& options) {
@@ -322,7 +296,7 @@ int run(const RunOptions& options) {
             server->warn_of_next_start(
                 next_start_warning(options.file, machine, remarks.starts_as));
             log_warnings(log, std::exchange(remarks.warnings, {}), options.file, loop.now());
-        } else if (number == SIGURG) {  // from jetway.service. Earlier releases ignore this signal
+        } else if (number == SIGURG) {  // from jetway.service
             server->reload_refused();
             server->report({Level::error,
                             "reload refused, nothing changed",
@@ -362,13 +336,6 @@ int run(const RunOptions& options) {
     io::notify_manager("READY=1");
     heartbeat.emplace(loop);
     companion = options.companion ? options.companion(loop, *server) : nullptr;
-    io::Timer watch(loop,
-                    [&] { watch.set(loop.now() + options.watch(server->router(), loop.now())); });
-    watch.set(options.watch ? loop.now() : base::never);
-    const auto deferred_stop =
-        options.is_needed ? std::make_unique<DeferredStop>(loop, *server, options) : nullptr;
-    const auto drain =
-        options.drains_on_signal ? std::make_unique<DrainSignal>(loop, *server) : nullptr;
     loop.run();
     log.write({Level::info, "router ended", {}}, loop.now());
     return 0;

@@ -9,15 +9,10 @@
 #include <string>
 
 #include "base/report.h"
-#include "base/time.h"
 
 namespace jetway::io {
 class Loop;
 }  // namespace jetway::io
-
-namespace jetway::router {
-class Router;
-}  // namespace jetway::router
 
 namespace jetway::daemon {
 
@@ -48,12 +43,7 @@ struct RunOptions {
     // It may give an event another level in the log.
     std::function<base::Report::Level(const base::Report&)> level_of{};
     std::map<std::string, std::string> agent{};  // see Server::Options
-    const WantedListener* monitor = nullptr;  // borrowed: see Server::Options
-    // It is called when the router has started, and again after each delay that it returns.
-    std::function<base::Duration(const router::Router&, base::Instant now)> watch{};
-    // With this function, SIGUSR1 stops the router as soon as the function returns false.
-    std::function<bool(const router::Router&, base::Instant now)> is_needed{};
-    bool drains_on_signal = false;  // SIGUSR2 calls Server::drain()
+    const WantedListener* monitor = nullptr;     // borrowed: see Server::Options
     bool reaps_orphans = false;     // as process 1, it takes the exit status of every child
 };
 

@@ -13,7 +13,6 @@
 
 #include "base/plain_text.h"
 #include "base/units.h"
-#include "config/inherited_lists.h"
 #include "config/shared_config.h"
 #include "config/state_files.h"
 #include "envelope/announce.h"
@@ -306,7 +305,6 @@ int main(int argc, char** argv) {
         std::cerr << "usage: jetway-parse PARSER FILE...\n";
         return 2;
     }
-    jetway::config::InheritedLists::allows_samples = true;
     // Otherwise only the larger input would pay for new pages in each run.
     ::mallopt(M_MMAP_MAX, 0);
     ::mallopt(M_TRIM_THRESHOLD, -1);

@@ -1,7 +1,6 @@
 #include <doctest/doctest.h>
 
 #include "config/deployment.h"
-#include "config/inherited_lists.h"
 #include "config/state_files.h"
 
 namespace jetway::config {
@@ -97,7 +96,7 @@ access:
               stored->front().statement);
     }
 
-    TEST_CASE("a huge file copies its lists only for the machine that is asked for") {
+    TEST_CASE("the machines of a huge file share its lists") {
         std::string seeds = "'h:1'";
         std::string machines = "'*': {}, own: {seeds: 'x:1'}";
         for (int i = 2; i <= 1'100; ++i) {
@@ -106,12 +105,12 @@ access:
         }
         const std::string text = "no_proxy: [a, b]\nseeds: [" + seeds + "]\nmachines: {" +
                                  machines + ", safe: {security: {certificates: c, network: tls}}}";
-        CHECK(parse_deployment(text).deployment->find("m9")->seeds.size() == 1'100);
-        InheritedLists::allows_samples = true;
         const Checked checked = parse_deployment(text);
-        InheritedLists::allows_samples = false;
         REQUIRE(checked.deployment);
-        CHECK(checked.deployment->find("m9")->seeds.size() == 1);
+        const MachineConfig& m2 = *checked.deployment->find("m2");
+        const MachineConfig& m9 = *checked.deployment->find("m9");
+        CHECK(&m2.seeds.get() == &m9.seeds.get());
+        CHECK(&m2.no_proxy.get() == &m9.no_proxy.get());
         for (const std::string name : {"own", "m2", "m9", "safe", "unlisted"}) {
             const MachineConfig machine = *checked.deployment->machine(name);
             CHECK(machine.seeds.size() == (name == "own" ? 1U : 1'100U));

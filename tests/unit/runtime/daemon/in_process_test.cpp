@@ -7,6 +7,6 @@ template <typename Client>
 constexpr bool takes_empty_service_list = requires(Carriers& carriers) {
     Client(carriers, {}, [](const envelope::EnvelopeView&) {});
 };
-static_assert(takes_empty_service_list<InProcess>);
+static_assert(takes_empty_service_list<InProcessClient>);
 
 }  // namespace jetway::daemon::testing
