@@ -13,18 +13,24 @@ namespace jetway::base {
 
 namespace cause {
 inline constexpr const char* access_rule = "access-rule";
+inline constexpr const char* answer_lost = "answer-lost";
 inline constexpr const char* caller_gone = "caller-gone";
+inline constexpr const char* command = "command";
 inline constexpr const char* confined = "confined";
 inline constexpr const char* confined_question = "confined-question";
 inline constexpr const char* given_up = "given-up";
 inline constexpr const char* hang_up = "hang-up";
 inline constexpr const char* invalid_certificate = "invalid-certificate";
+inline constexpr const char* link_dropped = "link-dropped";
 inline constexpr const char* no_hello = "no-hello";
 inline constexpr const char* not_invited = "not-invited";
 inline constexpr const char* overload = "overload";
 inline constexpr const char* own_certificate_refused = "own-certificate-refused";
 inline constexpr const char* revoked = "revoked";
 inline constexpr const char* storage = "storage";
+inline constexpr const char* unreachable = "unreachable";
+inline constexpr const char* untrusted_revocation = "untrusted-revocation";
+inline constexpr const char* waited_in_vain = "waited-in-vain";
 inline constexpr const char* wrong_certificate = "wrong-certificate";
 inline constexpr const char* wrong_machine = "wrong-machine";
 }  // namespace cause
@@ -56,6 +62,16 @@ struct Cause {
 
     std::string code{};
     std::string machine{};  // the machine that the cause is about, if there is one
+};
+
+// Why something is refused: a sentence for people, and one of the codes above for programs.
+struct Reason {
+    Reason(std::string sentence, std::string_view code = {})
+        : text(std::move(sentence)), cause(code) {}
+    Reason(const char* sentence) : text(sentence) {}
+
+    std::string text;
+    std::string_view cause{};
 };
 
 }  // namespace jetway::base

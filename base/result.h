@@ -22,6 +22,10 @@ struct Error {
     Cause cause{};
 };
 
+inline Error forbidden(const Reason& why) {
+    return {"forbidden", why.text, Cause::of(why.cause)};
+}
+
 template <typename T>
 class [[nodiscard]] Result {
 public:

@@ -142,7 +142,6 @@ base::Result<MeshFacts> read_mesh_facts(client::Client& router, base::Duration t
     }
     MeshFacts facts;
     add_graph_facts(facts, answers["graph"]);
-    // A router before 0.5.0 refuses this request.
     if (const auto topics = client::control(router, {"topics", nullptr, {}}, timeout)) {
         for (const envelope::Json& row : console::list_at(*topics, "publishers")) {
             facts.topic_names.insert(console::text_at(row, "name"));
@@ -183,11 +182,6 @@ base::Result<std::optional<envelope::MeshDocument>> read_document_at(client::Cli
 
 base::Result<void> clear_commanded_policy(client::Client& router, const std::string& service,
                                           base::Duration timeout) {
-    const auto status = client::control(router, {"status", nullptr, {}}, timeout);
-    if (const auto able = status ? console::check_clears_only_policy(*status) : status.error();
-        !able) {
-        return able.error();
-    }
     const envelope::Json arguments = {{"service", service}, {"clear", true}, {"onlyPolicy", true}};
     const auto answer = client::control(router, {"decisions", arguments, {}}, timeout);
     return answer ? base::Result<void>() : answer.error();

@@ -16,10 +16,10 @@ namespace {
 
 // Advice for the user about an error; empty if there is none.
 std::string_view advice(const base::Error& error) {
-    if (error.code == "no-route" && error.detail.starts_with("the machine can't be reached")) {
+    if (error.code == "no-route" && error.cause.code == base::cause::unreachable) {
         return "`jetway members` lists the machines";
     }
-    if (error.code == "no-route" && error.detail.find("`wait`") != std::string::npos) {
+    if (error.code == "no-route" && error.cause.code == base::cause::waited_in_vain) {
         return "`jetway history` shows whether it has ended or is drained";
     }
     static const std::map<std::string_view, std::string_view> known = {
@@ -83,7 +83,7 @@ ExitCode fail(const std::string& about, const base::Error& error) {
     const bool has_advice =
         error.detail.find("jetway ") != std::string::npos ||
         (error.code == "no-instance" && about.starts_with("undrain ")) ||
-        (error.code == "timeout" && error.detail.find("the service") != std::string::npos);
+        (error.code == "timeout" && !error.cause.machine.empty());  // a router's limit, not ours
     const std::string_view hint = has_advice ? std::string_view() : advice(error);
     complain(about + ": " + error.code + (error.detail.empty() ? "" : ": " + error.detail) +
              (hint.empty() ? "" : "; " + std::string(hint)));

@@ -76,9 +76,7 @@ std::vector<std::size_t> rule_order(const std::vector<YamlNode>& keys, Problems&
             problems.warn(key.place,
                           "access: " + in_quotes(key.text) + " overlaps the merged " +
                               in_quotes(keys[*rival].text) +
-                              (rival == cover ? ", and overrides it"
-                                              : ", which applies first, except at routers before "
-                                                "0.3.0") +
+                              (rival == cover ? ", and overrides it" : ", which applies first") +
                               ": write both rules out, in the order that you mean");
         }
         order.insert(
@@ -201,10 +199,10 @@ std::optional<std::string> why_not_call(const MachineConfig& caller, std::string
                                    : std::nullopt;
         const envelope::AccessRules* access = assumed ? &*assumed : of_file;
         if (auto why = access->why_not_call(service, caller.name)) {
-            return why;
+            return why->text;
         }
         if (auto why = access->why_not_offer(service, provider.name)) {
-            return why;
+            return why->text;
         }
     }
     if (provider.router.access.protects(service) && !caller.router.access.protects(service)) {
@@ -257,7 +255,7 @@ void check_access(const MachineConfig& machine, const RuleIndex& rules, Problems
                              .with_roles(access.roles)
                              .why_not_offer(service.name, machine.name);
         if (why && machine.name != any_machine) {
-            problems.add(machine.place, *why + ", but has it under `services`");
+            problems.add(machine.place, why->text + ", but has it under `services`");
         }
     }
 }

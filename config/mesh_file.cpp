@@ -87,13 +87,12 @@ std::vector<Address> read_shared_seeds(const YamlNode& list, Problems& problems)
     return seeds;
 }
 
+// A router of 0.6.0 would refuse such a file, and then all calls.
 void refuse_newer_options(const YamlNode& policy, Problems& problems) {
     for (const std::string option : {"outage_timeout", "wait", "lost_after", "reruns",
                                      "run_timeout", "job_memory", "spread", "queries"}) {
         if ((" " + policy.text).find(" " + option + "=") != std::string::npos) {
-            problems.add(policy.place, "policy: write `" + option +
-                                           "` as a key of its own, because older routers would "
-                                           "ignore this whole policy");
+            problems.add(policy.place, "policy: write `" + option + "` as a key of its own");
         }
     }
 }
@@ -104,7 +103,6 @@ void read_shared_policies(const YamlNode& list, MeshFile& file, Problems& proble
         "timeout",     "outage_timeout", "domain", "wait",   "lost_after", "reruns",
         "run_timeout", "job_memory",     "spread", "queries"};
     YamlNode policies = list;  // without the keys that are refused
-    // Older routers ignore this entry. A new key at the top would make them refuse all calls.
     const auto take_wait = [&](const YamlNode& item) {
         const YamlNode* name = item.find("name");
         if (name == nullptr || name->text != "*") {
@@ -115,12 +113,13 @@ void read_shared_policies(const YamlNode& list, MeshFile& file, Problems& proble
         file.wait = all.read_duration("wait", {base::Duration{}, std::chrono::hours(24)});
         return true;
     };
-    for (std::size_t i = policies.items.size(); i-- > 0;) {
-        if (take_wait(policies.items[i])) {
-            policies.items.erase(policies.items.begin() + static_cast<std::ptrdiff_t>(i));
+    std::vector<YamlNode>& items = policies.items.edit();
+    for (std::size_t i = items.size(); i-- > 0;) {
+        if (take_wait(items[i])) {
+            items.erase(items.begin() + static_cast<std::ptrdiff_t>(i));
         }
     }
-    for (YamlNode& item : policies.items) {
+    for (YamlNode& item : items) {
         check_shared_keys(Section(item, "a map with `name` and `policy`", problems), keys,
                           names_of(keys_of("service")));
         for (std::size_t i = item.keys.size(); i-- > 0;) {
@@ -128,8 +127,8 @@ void read_shared_policies(const YamlNode& list, MeshFile& file, Problems& proble
                 refuse_newer_options(item.items[i], problems);
             }
             if (std::ranges::count(keys, item.keys[i].text) == 0) {
-                item.keys.erase(item.keys.begin() + static_cast<std::ptrdiff_t>(i));
-                item.items.erase(item.items.begin() + static_cast<std::ptrdiff_t>(i));
+                item.keys.edit().erase(item.keys.edit().begin() + static_cast<std::ptrdiff_t>(i));
+                item.items.edit().erase(item.items.edit().begin() + static_cast<std::ptrdiff_t>(i));
             }
         }
     }
@@ -208,8 +207,8 @@ CheckedMeshFile parse_mesh_file(std::string_view text, MergedKeys merged_keys) {
 }
 
 std::string changed_reading_of(std::string_view text) {
-    if (text.size() > envelope::MeshDocument::legacy_text_bytes_max ||
-        text.find("<<") == std::string_view::npos) {
+    constexpr std::size_t bytes_max_of_0_2 = std::size_t{32} << 10U;
+    if (text.size() > bytes_max_of_0_2 || text.find("<<") == std::string_view::npos) {
         return {};
     }
     const MeshFile now = parse_mesh_file(text).file;

@@ -19,6 +19,7 @@ using envelope::Json;
 constexpr int state_format = 1;
 // It keeps the file small enough to be read. A proof that isn't stored comes from a neighbour again.
 constexpr std::size_t stored_long_proof_bytes_max = std::size_t{16} << 20U;
+constexpr std::size_t short_proof_bytes_max = std::size_t{8} << 10U;
 
 std::string state_text(Json state) {
     state[base::written_by_key] = JETWAY_VERSION;
@@ -210,12 +211,10 @@ std::string decisions_text(const services::Decisions& decisions) {
                             {"revision", record.revision},
                             {"setAt", record.set_at},
                             {"policy", record.policy}});
-        if (record.has_long_proof()) {
-            long_proof_bytes += record.proof.size();
-            if (long_proof_bytes <= stored_long_proof_bytes_max) {
-                policies.back()["longProof"] = envelope::base64(record.proof);
-            }
-        } else if (!record.proof.empty()) {
+        const bool is_long = record.proof.size() > short_proof_bytes_max;
+        long_proof_bytes += is_long ? record.proof.size() : 0;
+        if (!record.proof.empty() &&
+            (!is_long || long_proof_bytes <= stored_long_proof_bytes_max)) {
             policies.back()["proof"] = envelope::base64(record.proof);
         }
     }

@@ -11,11 +11,12 @@ namespace jetway::envelope {
 
 namespace {
 
-std::string denial(std::string_view machine, std::string_view verb, std::string_view service,
-                   const AccessRule& rule) {
-    return std::string(machine.substr(0, max_address)) + " may not " + std::string(verb) + " `" +
-           std::string(base::utf8_prefix(service, max_address)) + "` (access: " + rule.text() +
-           (rule.is_shared ? ", in mesh.yml)" : ")");
+base::Reason denial(std::string_view machine, std::string_view verb, std::string_view service,
+                    const AccessRule& rule) {
+    return {std::string(machine.substr(0, max_address)) + " may not " + std::string(verb) + " `" +
+                std::string(base::utf8_prefix(service, max_address)) + "` (access: " + rule.text() +
+                (rule.is_shared ? ", in mesh.yml)" : ")"),
+            base::cause::access_rule};
 }
 
 bool lists_machine(const std::vector<std::string>& list, std::string_view machine,
@@ -109,16 +110,16 @@ bool AccessRules::names_roles() const {
         rules, [&](const AccessRule& rule) { return has_role(rule.call) || has_role(rule.offer); });
 }
 
-std::optional<std::string> AccessRules::why_not_call(std::string_view service,
-                                                     std::string_view machine) const {
+std::optional<base::Reason> AccessRules::why_not_call(std::string_view service,
+                                                      std::string_view machine) const {
     if (const Limits* limits = limiting(*this, &Limits::call, service, machine)) {
         return beyond_limits(machine, *limits, "call", service);
     }
     return why_not_answer(service, machine);
 }
 
-std::optional<std::string> AccessRules::why_not_answer(std::string_view service,
-                                                       std::string_view machine) const {
+std::optional<base::Reason> AccessRules::why_not_answer(std::string_view service,
+                                                        std::string_view machine) const {
     const AccessRule* rule = excluding(find_both(service), &AccessRule::call, machine, roles);
     if (rule == nullptr) {
         return std::nullopt;
@@ -126,8 +127,8 @@ std::optional<std::string> AccessRules::why_not_answer(std::string_view service,
     return why_locked.empty() ? denial(machine, "call", service, *rule) : why_locked;
 }
 
-std::optional<std::string> AccessRules::why_not_offer(std::string_view service,
-                                                      std::string_view machine) const {
+std::optional<base::Reason> AccessRules::why_not_offer(std::string_view service,
+                                                       std::string_view machine) const {
     if (const Limits* limits = limiting(*this, &Limits::offer, service, machine)) {
         return beyond_limits(machine, *limits, "offer", service);
     }
@@ -145,11 +146,12 @@ std::string needs_tunnel(std::string_view service, std::string_view machine) {
            "`security.end_to_end`. `jetway config` shows the rules of a machine";
 }
 
-std::string beyond_limits(std::string_view machine, const Limits& limits, std::string_view verb,
-                          std::string_view service) {
-    return std::string(machine) + " may not " + std::string(verb) + " `" +
-           std::string(base::utf8_prefix(service, max_address)) + "` (its token: " + limits.text() +
-           ")";
+base::Reason beyond_limits(std::string_view machine, const Limits& limits, std::string_view verb,
+                           std::string_view service) {
+    return {std::string(machine) + " may not " + std::string(verb) + " `" +
+                std::string(base::utf8_prefix(service, max_address)) +
+                "` (its token: " + limits.text() + ")",
+            base::cause::confined};
 }
 
 std::string flow_list(const std::vector<std::string>& patterns) {

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/cause.h"
 #include "base/shared_list.h"
 #include "envelope/claims.h"
 
@@ -75,13 +76,13 @@ struct AccessRules {
         return {rules, protects_all, why_locked, std::move(lookup), is_confined, state_readers};
     }
     // The reason for a refusal, which quotes the rule, or nothing.
-    std::optional<std::string> why_not_call(std::string_view service,
-                                            std::string_view machine) const;
-    // A confined member may answer beyond its limits, so only the rules apply.
-    std::optional<std::string> why_not_answer(std::string_view service,
-                                              std::string_view machine) const;
-    std::optional<std::string> why_not_offer(std::string_view service,
+    std::optional<base::Reason> why_not_call(std::string_view service,
                                              std::string_view machine) const;
+    // A confined member may answer beyond its limits, so only the rules apply.
+    std::optional<base::Reason> why_not_answer(std::string_view service,
+                                               std::string_view machine) const;
+    std::optional<base::Reason> why_not_offer(std::string_view service,
+                                              std::string_view machine) const;
 
     friend bool operator==(const AccessRules&, const AccessRules&) = default;
 };
@@ -90,8 +91,8 @@ struct AccessRules {
 std::string needs_tunnel(std::string_view service, std::string_view machine);
 
 // Why a confined member may not `verb` the service.
-std::string beyond_limits(std::string_view machine, const Limits& limits, std::string_view verb,
-                          std::string_view service);
+base::Reason beyond_limits(std::string_view machine, const Limits& limits, std::string_view verb,
+                           std::string_view service);
 
 // As YAML: `[a, b]`.
 std::string flow_list(const std::vector<std::string>& patterns);

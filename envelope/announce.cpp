@@ -9,6 +9,7 @@
 #include "envelope/digest.h"
 #include "envelope/instance_address.h"
 #include "envelope/packer.h"
+#include "envelope/release.h"
 
 namespace jetway::envelope {
 
@@ -20,9 +21,12 @@ using base::Result;
 constexpr std::array<std::string_view, 12> announce_keys = {
     "machineId", "incarnation", "full",        "more",     "wantFull", "digest",
     "routes",    "catalogs",    "catalogPart", "requests", "updates",  "wants"};
-constexpr std::array<std::string_view, 14> catalog_keys = {
-    "machineId", "incarnation", "revision", "addresses", "stopping", "services", "started",
-    "uptimeMs",  "calls",       "jobs",     "continues", "direct",   "filters",  "ownsJobs"};
+constexpr std::array<std::string_view, 12> catalog_keys = {
+    "machineId", "incarnation", "revision",  "addresses", "stopping", "services",
+    "started",   "uptimeMs",    "continues", "direct",    "filters",  "release"};
+// A router of oldest_release uses a feature of a machine only if it sees its flag.
+constexpr std::array<std::string_view, 7> machine_flags = {
+    "calls", "jobs", "ownsJobs", "transfers", "flows", "topics", "hidesKeys"};
 
 bool read_name(Cursor& cursor, std::string& to) {
     std::string_view name;
@@ -133,6 +137,7 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
         return false;
     }
     KeysSeen seen(catalog_keys);
+    catalog.release.clear();
     for (std::uint32_t i = 0; i < keys; ++i) {
         std::string_view key;
         if (!cursor.read_text(key)) {
@@ -148,14 +153,9 @@ bool read_catalog_entry(Cursor& outer, Catalog& catalog) {
             : key == "started"     ? cursor.read_unsigned(catalog.started)
             : key == "uptimeMs"    ? cursor.read_unsigned(catalog.uptime_ms)
             : key == "stopping"    ? cursor.read_boolean(catalog.stopping)
-            : key == "calls"       ? cursor.read_boolean(catalog.calls)
-            : key == "jobs"        ? cursor.read_boolean(catalog.jobs)
-            : key == "ownsJobs"    ? cursor.read_boolean(catalog.owns_jobs)
-            : key == "transfers"   ? cursor.read_boolean(catalog.transfers)
+            : key == "release"     ? read_release(cursor, catalog.release)
             : key == "waitMs"      ? cursor.read_unsigned(catalog.wait_ms)
-            : key == "flows"       ? cursor.read_boolean(catalog.flows)
-            : key == "topics"      ? cursor.read_boolean(catalog.takes_feeds)
-            : key == "hidesKeys"   ? cursor.read_boolean(catalog.hides_keys)
+            : key == "flows"       ? read_mark_of_oldest_release(cursor, catalog.release)
             : key == "direct"      ? cursor.read_boolean(catalog.direct)
             : key == "filters"     ? cursor.read_boolean(catalog.filters)
             : key == "ephemeral"   ? cursor.read_boolean(catalog.ephemeral)
@@ -398,14 +398,12 @@ base::Bytes head_of(const Catalog& catalog) {
     base::Bytes raw;
     Packer packer(raw);
     packer.map(4U + (catalog.addresses.empty() ? 0U : 1U) + (catalog.stopping ? 1U : 0U) +
-               (catalog.started != 0 ? 2U : 0U) + (catalog.calls ? 1U : 0U) +
-               (catalog.jobs ? 1U : 0U) + (catalog.continues != 0 ? 1U : 0U) +
+               (catalog.started != 0 ? 2U : 0U) + (catalog.continues != 0 ? 1U : 0U) +
                (catalog.direct ? 1U : 0U) + (catalog.filters ? 1U : 0U) +
-               (catalog.owns_jobs ? 1U : 0U) + (catalog.transfers ? 1U : 0U) +
-               (catalog.ephemeral ? 1U : 0U) + (catalog.takes_feeds ? 1U : 0U) +
+               (catalog.ephemeral ? 1U : 0U) +
                (catalog.role_proof.empty() && !catalog.confined ? 0U : 1U) +
-               (catalog.farewell.empty() ? 0U : 1U) + (catalog.flows ? 1U : 0U) +
-               (catalog.wait_ms != 0 ? 1U : 0U) + (catalog.hides_keys ? 1U : 0U));
+               (catalog.farewell.empty() ? 0U : 1U) + (catalog.wait_ms != 0 ? 1U : 0U) +
+               (catalog.release.empty() ? 0U : 1U + machine_flags.size()));
     packer.text("machineId").text(catalog.machine_id);
     packer.text("incarnation").number(catalog.incarnation);
     packer.text("revision").number(catalog.revision);
@@ -413,37 +411,21 @@ base::Bytes head_of(const Catalog& catalog) {
         packer.text("started").number(catalog.started);
         packer.text("uptimeMs").number(catalog.uptime_ms);
     }
-    if (catalog.calls) {
-        packer.text("calls").boolean(true);
-    }
-    if (catalog.jobs) {
-        packer.text("jobs").boolean(true);
+    if (!catalog.release.empty()) {
+        packer.text("release").text(catalog.release);
+        for (const std::string_view flag : machine_flags) {
+            packer.text(flag).boolean(true);
+        }
     }
     if (catalog.continues != 0) {
         packer.text("continues").number(catalog.continues);
     }
-    if (catalog.owns_jobs) {
-        packer.text("ownsJobs").boolean(true);
-    }
-    if (catalog.transfers) {
-        packer.text("transfers").boolean(true);
-    }
     if (catalog.wait_ms != 0) {
         packer.text("waitMs").number(catalog.wait_ms);
-    }
-    if (catalog.flows) {
-        packer.text("flows").boolean(true);
-    }
-    if (catalog.takes_feeds) {
-        packer.text("topics").boolean(true);
-    }
-    if (catalog.hides_keys) {
-        packer.text("hidesKeys").boolean(true);
     }
     if (catalog.ephemeral) {
         packer.text("ephemeral").boolean(true);
     }
-    // Older routers can't verify a confined member's certificate, and would count a false proof.
     if (!catalog.role_proof.empty() || catalog.confined) {
         packer.text(catalog.confined ? "limitsProof" : "roleProof").binary(catalog.role_proof);
     }

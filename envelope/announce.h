@@ -48,23 +48,17 @@ struct Catalog {
     // Only after its router has raised `incarnation`: the one in its HELLO, and how long it has run.
     std::uint64_t started = 0;
     std::uint64_t uptime_ms = 0;
-    bool calls = false;  // its router knows streamed calls, worker pools and `service@**`
-    bool jobs = false;   // its router knows the notices that return and watch jobs
     std::uint64_t continues = 0;  // the incarnation before it, whose jobs it has taken over
     bool direct = false;          // its router makes direct links
-    bool owns_jobs = false;       // its router knows job tickets and the notice `pool-jobs`
     bool filters = false;         // its router has `announce` rules
     bool ephemeral = false;    // its own word, so no permission may depend on it
     base::Bytes role_proof{};  // a signature with its certificate, if it has roles
     std::uint64_t wait_ms = 0;  // the issuer's `calls.wait`
-    bool flows = false;         // its router takes messages in flows
-    bool transfers = false;    // its router reports the jobs and answers that it carries
     std::string farewell{};    // why an agent leaves, in its own words
     bool confined = false;     // its neighbours set this by its certificate
-    bool takes_feeds = false;  // its router knows topics
-    bool hides_keys = false;   // its router adds `hideKeys` to a request for `topics` if need be
-    // The names that it publishes. In the map they are services at topic_address, so that older routers
-    // filter them and pass them on.
+    std::string release =
+        JETWAY_VERSION;  // of its router; empty if that is older than oldest_release
+    // The names that it publishes. In the map they are services at topic_address.
     CatalogEntries topics{};
 
     // The bytes of the map before its array of services. If that array isn't laid out as pack() does

@@ -39,11 +39,6 @@ bool read_catalog_key(Cursor& cursor, std::string_view key, CatalogService& entr
     if (key == "address") {
         return read_printable(cursor, entry.address, max_instance_address, false);
     }
-    if (key == "ninep") {  // how older routers announce 9P servers: without 9p://
-        const bool read = read_printable(cursor, entry.address, max_instance_address, false);
-        entry.address.insert(0, entry.address.starts_with("unix:") ? "9p+" : "9p://");
-        return read;
-    }
     if (key == "reason") {
         return read_printable(cursor, entry.reason, max_reason, true);
     }

@@ -256,13 +256,16 @@ void shorten_timeout(base::Bytes& body, EnvelopeView& view, base::Duration by) {
 void append_error(base::Bytes& to, const ErrorFields& error) {
     const bool has_mark = error.has_begun || error.is_not_run;
     Packer packer(to);
-    packer.map(has_mark ? 5 : 4);
+    packer.map(4U + (has_mark ? 1U : 0U) + (error.cause.empty() ? 0U : 1U));
     packer.text("code").text(error.code);
     packer.text("message").text(error.message);
     packer.text("at").text(error.at);
     packer.text("destination").text(error.destination);
     if (has_mark) {
         packer.text(error.has_begun ? "begun" : "notRun").boolean(true);
+    }
+    if (!error.cause.empty()) {
+        packer.text(base::Cause::code_key).text(error.cause);
     }
 }
 
@@ -385,7 +388,8 @@ ErrorFields read_error(base::ByteView raw) {
 
 base::Error error_of(const EnvelopeView& view) {
     const ErrorFields fields = read_error(view.error);
-    base::Error error{fields.code.empty() ? "error" : fields.code, fields.message};
+    base::Error error{fields.code.empty() ? "error" : fields.code, fields.message,
+                      base::Cause::of(fields.cause, fields.at)};
     if (!fields.at.empty()) {
         error.detail += error.detail.empty() ? "at " + fields.at : " (at " + fields.at + ")";
     }

@@ -47,7 +47,7 @@ struct EnvelopeView {
 const char* read_envelope(base::ByteView body, EnvelopeView& view);
 
 // Returns `body` without the optional keys that are nil, or nothing if it has none. read_envelope()
-// refuses those keys, as older routers do, so an envelope's first router removes them.
+// refuses those keys, so an envelope's first router removes them.
 base::Bytes without_nil_keys(base::ByteView body);
 
 // Both also work for a body that read_envelope() refuses. They return raw msgpack, or nothing.
@@ -68,14 +68,11 @@ struct ErrorFields {
     std::string at;           // the machine that refused
     std::string destination;  // where the lost envelope was going
     bool has_begun = false;   // a handler had begun, or may have got a copy
-    std::string cause{};      // only clients set it: see base/cause.h
+    std::string cause{};      // see base/cause.h
     bool is_not_run = false;  // its first router knows that no handler gets the envelope
 
     friend bool operator==(const ErrorFields&, const ErrorFields&) = default;
 };
-
-// How the message begins if a hairpin's handler has finished, and only its answer is lost.
-inline constexpr std::string_view lost_answer_prefix = "it has run, but ";
 
 // Appends the map.
 void append_error(base::Bytes& to, const ErrorFields& error);
@@ -108,7 +105,7 @@ void append_with_destination(base::Bytes& to, base::ByteView body, std::string_v
 // Reads an `error` map. Fields that are missing or have another type stay empty.
 ErrorFields read_error(base::ByteView raw);
 
-// The error of an error envelope. Its detail ends with the machine that refused.
+// The error of an error envelope. Its detail and its cause name the machine that refused.
 base::Error error_of(const EnvelopeView& view);
 
 }  // namespace jetway::envelope

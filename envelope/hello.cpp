@@ -9,6 +9,7 @@
 #include "envelope/cursor.h"
 #include "envelope/frame.h"
 #include "envelope/packer.h"
+#include "envelope/release.h"
 
 namespace jetway::envelope {
 
@@ -19,13 +20,16 @@ using base::Result;
 
 constexpr std::size_t program_bytes_max = 64;
 
-constexpr std::array<std::string_view, 34> hello_keys = {
-    "protocol", "role",     "machineId",      "incarnation", "services",     "token",
-    "session",  "received", "address",        "limits",      "catalogParts", "streams",
-    "carries",  "connect",  "introduction",   "to",          "pieces",       "idlePings",
-    "records",  "calls",    "accept",         "jobs",        "direct",       "observed",
-    "idleMs",   "dialPort", "ownFrames",      "lastPath",    "backlog",      "topics",
-    "flows",    "earlier",  "catalogPatches", "seeds"};
+constexpr std::array<std::string_view, 30> hello_keys = {
+    "protocol",     "role",     "machineId", "incarnation",    "services", "token",
+    "session",      "received", "address",   "limits",         "carries",  "connect",
+    "introduction", "to",       "calls",     "accept",         "jobs",     "direct",
+    "observed",     "idleMs",   "dialPort",  "ownFrames",      "lastPath", "backlog",
+    "topics",       "flows",    "earlier",   "catalogPatches", "seeds",    "release"};
+
+// A neighbour of oldest_release uses a feature only if it sees its flag.
+constexpr std::array<std::string_view, 6> neighbour_flags = {
+    "catalogParts", "catalogPatches", "streams", "pieces", "idlePings", "records"};
 
 Error bad_hello(std::string detail) {
     return {"bad-hello", std::move(detail)};
@@ -116,11 +120,11 @@ bool read_hello_key(Cursor& cursor, std::string_view key, Hello& hello, bool& ro
     if (key == "limits") {
         return read_limits(cursor, hello);
     }
-    if (key == "catalogParts") {
-        return cursor.read_boolean(hello.catalog_parts);
+    if (key == "release") {
+        return read_release(cursor, hello.release);
     }
     if (key == "catalogPatches") {
-        return cursor.read_boolean(hello.catalog_patches);
+        return read_mark_of_oldest_release(cursor, hello.release);
     }
     if (key == "seeds") {
         std::uint32_t count = 0;
@@ -130,18 +134,6 @@ bool read_hello_key(Cursor& cursor, std::string_view key, Hello& hello, bool& ro
         hello.seeds.resize(count);
         return std::ranges::all_of(hello.seeds,
                                    [&](std::uint64_t& one) { return cursor.read_unsigned(one); });
-    }
-    if (key == "streams") {
-        return cursor.read_boolean(hello.streams);
-    }
-    if (key == "pieces") {
-        return cursor.read_boolean(hello.pieces);
-    }
-    if (key == "idlePings") {
-        return cursor.read_boolean(hello.idle_pings);
-    }
-    if (key == "records") {
-        return cursor.read_boolean(hello.records);
     }
     if (key == "calls") {
         return cursor.read_boolean(hello.calls);
@@ -326,22 +318,21 @@ Goodbye read_goodbye(base::ByteView body) {
 
 void append_hello(base::Bytes& to, const Hello& hello) {
     const bool router = hello.role == Role::router;
+    const bool has_flags = !hello.release.empty() && hello.address.empty();  // not for a client
     const bool numbered = !hello.session.empty();
     Packer packer(to);
     packer.map(2U + (hello.machine_id.empty() ? 0U : 1U) + (hello.incarnation == 0 ? 0U : 1U) +
                (router ? 0U : 1U) + (hello.token.empty() ? 0U : 1U) + (numbered ? 2U : 0U) +
                (hello.address.empty() ? 0U : 1U) + (hello.max_frame == 0 ? 0U : 1U) +
-               (hello.catalog_parts ? 1U : 0U) + (hello.streams ? 1U : 0U) +
                (hello.for_streams ? 1U : 0U) + (hello.connect.empty() ? 0U : 1U) +
                (hello.introduction ? 1U : 0U) + (hello.dialled_for.empty() ? 0U : 1U) +
-               (hello.pieces ? 1U : 0U) + (hello.idle_pings ? 1U : 0U) + (hello.records ? 1U : 0U) +
                (hello.calls ? 1U : 0U) + (hello.accept.empty() ? 0U : 1U) + (hello.jobs ? 1U : 0U) +
                (hello.direct ? 1U : 0U) + (hello.observed.empty() ? 0U : 1U) +
                (hello.idle_ms == 0 ? 0U : 1U) + (hello.dial_port == 0 ? 0U : 1U) +
                (hello.own_frames ? 1U : 0U) + (hello.last_path ? 1U : 0U) +
                (hello.backlog ? 1U : 0U) + (hello.topics ? 1U : 0U) + (hello.flows ? 1U : 0U) +
-               (hello.earlier == 0 ? 0U : 1U) + (hello.catalog_patches ? 1U : 0U) +
-               (hello.seeds.empty() ? 0U : 1U));
+               (hello.earlier == 0 ? 0U : 1U) + (hello.release.empty() ? 0U : 1U) +
+               (has_flags ? neighbour_flags.size() : 0U) + (hello.seeds.empty() ? 0U : 1U));
     packer.text("protocol").array(hello.protocol.size());
     for (const std::uint64_t version : hello.protocol) {
         packer.number(version);
@@ -371,29 +362,17 @@ void append_hello(base::Bytes& to, const Hello& hello) {
     if (!hello.connect.empty()) {
         packer.text("connect").text(hello.connect);
     }
-    if (hello.catalog_parts) {
-        packer.text("catalogParts").boolean(true);
+    if (!hello.release.empty()) {
+        packer.text("release").text(hello.release);
     }
-    if (hello.catalog_patches) {
-        packer.text("catalogPatches").boolean(true);
+    for (std::size_t i = 0; has_flags && i < neighbour_flags.size(); ++i) {
+        packer.text(neighbour_flags[i]).boolean(true);
     }
     if (!hello.seeds.empty()) {
         packer.text("seeds").array(hello.seeds.size());
         for (const std::uint64_t seed : hello.seeds) {
             packer.number(seed);
         }
-    }
-    if (hello.streams) {
-        packer.text("streams").boolean(true);
-    }
-    if (hello.pieces) {
-        packer.text("pieces").boolean(true);
-    }
-    if (hello.idle_pings) {
-        packer.text("idlePings").boolean(true);
-    }
-    if (hello.records) {
-        packer.text("records").boolean(true);
     }
     if (hello.calls) {
         packer.text("calls").boolean(true);

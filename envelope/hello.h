@@ -36,14 +36,9 @@ struct Hello {
     std::string address;
     std::uint32_t max_frame = 0;  // limits.maxFrame in bytes; 0 if the peer didn't say
     std::string connect;          // the service that this connection shall lead to
-    bool catalog_parts = false;   // this router understands long catalogs in parts (announce.h)
-    bool streams = false;         // this router carries byte streams
     bool for_streams = false;     // this connection carries nothing but byte streams
     bool introduction = false;    // this router only wants to know who the other one is
     std::string dialled_for{};    // the machine that this router wants to reach
-    bool pieces = false;          // this router understands PIECE
-    bool idle_pings = false;      // this router needs no fast PINGs while the link is idle
-    bool records = false;         // this router understands RECORDS
     bool calls = false;           // the sender understands CANCEL and streamed calls
     std::string accept{};         // the destination whose handler shall join this connection
     bool jobs = false;            // this router understands WORK and client sessions
@@ -51,14 +46,14 @@ struct Hello {
     std::string observed{};       // in the answer to an introduction: where it came from
     std::uint64_t idle_ms = 0;    // this router's proposal for the PINGs of an idle link
     std::uint64_t dial_port = 0;  // the dialler's TCP port, as the sender sees it
-    bool own_frames = false;  // this router sees mutual TLS, and knows flag::is_protected on links
+    bool own_frames = false;      // this router sees mutual TLS
     bool last_path = false;   // this direct link may carry routes and records
     bool backlog = false;     // the sender understands BACKLOG, DISCARD and allowances
     bool topics = false;      // the sender understands TOPIC
     bool flows = false;       // the sender understands SETTLED, FLOW and PROGRESS
     std::uint64_t earlier = 0;  // envelopes that earlier connections of this session have brought
     std::string program{};      // the name of a client's program, for people
-    bool catalog_patches = false;  // this router understands `updates` and `wants` (announce.h)
+    std::string release{};      // of a router; empty if that is older than oldest_release
     std::vector<std::uint64_t> seeds{};  // a hash of each seed that has no TLS, at most max_seeds
 
     static constexpr std::size_t max_seeds = 16;

@@ -60,11 +60,9 @@ base::Bytes mesh_statement(const MeshDocument& document) {
     packer.array(mesh_statement_fields).text(mesh_statement_tag);
     packer.number(document.serial).number(document.signed_unix_ms);
     const std::string marked = document.text + std::string(signed_by_comment) + document.signed_by;
-    const bool is_marked =
-        !document.signed_by.empty() && marked.size() <= MeshDocument::legacy_text_bytes_max;
     packer.text(document.issuer)
         .text(document.previous)
-        .binary(base::as_bytes(is_marked ? marked : document.text));
+        .binary(base::as_bytes(document.signed_by.empty() ? document.text : marked));
     return bytes;
 }
 

@@ -12,8 +12,8 @@ namespace jetway::envelope {
 
 struct MeshDocument {
     static constexpr std::size_t text_bytes_max = std::size_t{1} << 20U;
-    // The limit of 0.2.0, whose routers don't tell theirs.
-    static constexpr std::size_t legacy_text_bytes_max = std::size_t{32} << 10U;
+    // A document up to this size travels in one frame.
+    static constexpr std::size_t small_text_bytes_max = std::size_t{32} << 10U;
     static constexpr std::size_t packed_bytes_max = text_bytes_max + (std::size_t{4} << 10U);
     static constexpr std::uint64_t serial_max = std::uint64_t{1} << 53U;
 
@@ -24,8 +24,8 @@ struct MeshDocument {
     std::string text{};
     base::Bytes statement{};  // the fields above, as they are signed
     base::Bytes signature{};
-    // The release that has signed it, if releases disagree on what `text` means. Older routers allow
-    // no further field, so it is a comment at the end of the signed text.
+    // The release that has signed it, if releases disagree on what `text` means. The format has
+    // no field for it, so it is a comment at the end of the signed text.
     std::string signed_by{};
 
     // A total order of statements, so that all routers keep the same one.

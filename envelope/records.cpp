@@ -159,14 +159,6 @@ base::Bytes proof_at(const std::vector<base::ByteView>& proofs, std::size_t inde
     return {proof.begin(), proof.end()};
 }
 
-void pack_proofs(Packer& packer, const std::vector<PolicyRecord>& policies, bool are_long) {
-    const base::Bytes none;
-    packer.text(are_long ? "longProofs" : "proofs").array(policies.size());
-    for (const PolicyRecord& record : policies) {
-        packer.binary(record.has_long_proof() == are_long ? record.proof : none);
-    }
-}
-
 }  // namespace
 
 base::Bytes revocation_statement(const Revocation& revocation) {
@@ -239,13 +231,10 @@ base::Bytes pack_member_record(const MemberRecord& record) {
 void append_records(base::Bytes& to, const Records& records) {
     const bool has_proofs = std::ranges::any_of(
         records.policies, [](const PolicyRecord& record) { return !record.proof.empty(); });
-    const bool has_long_proofs =
-        std::ranges::any_of(records.policies, &PolicyRecord::has_long_proof);
     Packer packer(to);
     packer.map(2U + (records.digest ? 1U : 0U) + (has_proofs ? 1U : 0U) +
                (records.mesh_version ? 1U : 0U) + (records.mesh.empty() ? 0U : 1U) +
-               (records.members.empty() ? 0U : 1U) + (has_long_proofs ? 1U : 0U) +
-               (records.mesh_part ? 1U : 0U));
+               (records.members.empty() ? 0U : 1U) + (records.mesh_part ? 1U : 0U));
     if (records.digest) {
         packer.text("digest").number(*records.digest);
     }
@@ -258,10 +247,10 @@ void append_records(base::Bytes& to, const Records& records) {
         packer.raw(pack_policy_record(record));
     }
     if (has_proofs) {
-        pack_proofs(packer, records.policies, false);
-    }
-    if (has_long_proofs) {
-        pack_proofs(packer, records.policies, true);
+        packer.text("proofs").array(records.policies.size());
+        for (const PolicyRecord& record : records.policies) {
+            packer.binary(record.proof);
+        }
     }
     if (const std::optional<MeshPart>& part = records.mesh_part) {
         packer.text("meshPart").array(3);
@@ -303,7 +292,7 @@ base::Result<Records> read_records(base::ByteView body) {
             policies = packed_records_in(value, unreadable);
         } else if (key == "proofs") {
             proofs = packed_records_in(value, unreadable);
-        } else if (key == "longProofs") {
+        } else if (key == "longProofs") {  // from a router of 0.6.0
             long_proofs = packed_records_in(value, unreadable);
         } else if (key == "meshVersion") {
             records.mesh_version = record_in<MeshVersion>(value, unreadable);

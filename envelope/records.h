@@ -38,10 +38,7 @@ struct PolicyRecord {
     base::Bytes proof{};   // the signature of `set_at`, with its certificate; may be empty
 
     static constexpr std::size_t proof_bytes_max = std::size_t{32} << 10U;
-    // 0.2.0 drops a whole frame or file that has a longer proof, unless it is under an unknown key.
-    static constexpr std::size_t short_proof_bytes_max = std::size_t{8} << 10U;
 
-    bool has_long_proof() const { return proof.size() > short_proof_bytes_max; }
     bool is_well_formed() const;
     // A total order, so that all routers keep the same record.
     bool supersedes(const PolicyRecord& other) const;

@@ -1,5 +1,5 @@
 // The expiry of revocations on the wire (docs/protocol.md, "RECORDS"). An expiry and a horizon are
-// both special entries of Revocation::keys, so that routers of earlier releases pass them on.
+// both special entries of Revocation::keys.
 #pragma once
 
 #include <cstdint>

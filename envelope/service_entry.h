@@ -48,7 +48,7 @@ bool read_short_text(Cursor& cursor, std::string& to);
 
 // Reads an array of services, each of them a name or a map. Errors have the code `bad-hello`;
 // reserved names and more than `max_services` are errors. With `sends_defaults`, the client may
-// write a weight of 1 that its program has not set, as the C++ library of 0.2.0 does.
+// write a weight of 1 that its program has not set.
 base::Result<std::vector<ServiceEntry>> read_services(Cursor& cursor, std::size_t max_services,
                                                       bool sends_defaults = false);
 void append_services(Packer& packer, const std::vector<ServiceEntry>& services);

@@ -45,8 +45,6 @@ void Gossip::on_link_up(LinkId id, std::string neighbour, std::uint16_t cost, ba
     }
     Link& link = links_[id];
     link.neighbour = std::move(neighbour);
-    link.takes_parts = accepts.catalog_parts;
-    link.takes_patches = accepts.catalog_patches && options_.knows_patches;
     link.is_ephemeral = accepts.is_ephemeral;
     link.is_confined = accepts.is_confined;
     if (accepts.max_frame != 0) {
@@ -278,11 +276,7 @@ void Gossip::replace_own_catalog(std::uint64_t incarnation, std::uint64_t revisi
     catalog->addresses = own_addresses_;
     catalog->stopping = stopping_;
     catalog->farewell = farewell_;
-    catalog->calls = catalog->jobs = catalog->owns_jobs = catalog->transfers = true;
-    catalog->flows = true;
     catalog->wait_ms = static_cast<std::uint64_t>(mesh_wait_ / std::chrono::milliseconds(1));
-    catalog->takes_feeds = true;
-    catalog->hides_keys = true;
     catalog->topics = std::move(topics);
     catalog->continues = continues_;
     catalog->direct = makes_direct_links_;

@@ -50,12 +50,10 @@ inline constexpr std::size_t max_catalog = std::size_t{8} << 20U;
 
 // The limits that a neighbour gave in its HELLO.
 struct Accepts {
-    bool catalog_parts = false;   // it understands long catalogs in parts
     std::uint32_t max_frame = 0;  // the longest frame that it accepts, in bytes; 0 if unknown
     base::Duration heartbeat_interval{};  // if the link has agreed on a longer one
     bool is_ephemeral = false;            // by its certificate, so it may announce no other machine
     bool is_confined = false;             // the same, and the CatalogWatch limits its catalog
-    bool catalog_patches = false;
 };
 
 // A hub has a route to each machine over each link, and sorting them takes long.

@@ -16,7 +16,6 @@ struct Options {
     bool link_quality = true;               // slow and lossy links get a penalty
     std::size_t max_machines = 10'000;  // limits.machines
     bool is_interval_fixed = false;     // else a link may agree on a longer `interval`
-    bool knows_patches = true;  // no setting: the simulator turns it off for an older router
 };
 
 }  // namespace jetway::gossip

@@ -155,8 +155,6 @@ struct Link {
     std::uint8_t misnamed = 0;   // how many of the latest announcements named a wrong sender
 
     // To be sent. Each …_at is the earliest time to send it.
-    bool takes_parts = false;  // the neighbour understands long catalogs in parts
-    bool takes_patches = false;
     bool has_deferred = false;  // the next heartbeat names catalogs that the neighbour should have
     // The link has carried something whose loss no digest would show.
     bool resumes_in_full = false;

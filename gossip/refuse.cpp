@@ -90,7 +90,7 @@ bool Gossip::filter(Link& link, envelope::Catalog& catalog, base::Instant now) {
         refuse(link, catalog.machine_id,
                "service " + first +
                    (lacks > 1 ? " (and " + std::to_string(lacks - 1) + " more)" : "") +
-                   (denial   ? ": " + *denial
+                   (denial   ? ": " + denial->text
                     : listed ? ": announce.services does not allow it for this neighbour"
                              : ": the deployment does not give it to this machine "
                                "(strict_services)"),

@@ -99,7 +99,7 @@ bool Gossip::lacks_catalog(const Machine& machine, const Exchange& exchange) {
 // and Rodrigues, 2007).
 bool Gossip::may_defer(const Link& link, const Record& record, const Exchange& exchange) const {
     const Machine& machine = record.second;
-    if (!machine.follows_routes || !link.takes_patches || link.backup || exchange.is_wanted ||
+    if (!machine.follows_routes || link.backup || exchange.is_wanted ||
         record.first == link.neighbour ||
         (exchange.announced_catalog.digest == 0 && exchange.heard_catalog.digest == 0)) {
         return false;
@@ -116,7 +116,7 @@ bool Gossip::may_defer(const Link& link, const Record& record, const Exchange& e
 std::optional<Patches> Gossip::patches_for(const Link& link, const Record& record,
                                            const Exchange& exchange) const {
     const Machine& machine = record.second;
-    if (!link.takes_patches || is_confined_ || machine.catalog == nullptr || machine.is_altered()) {
+    if (is_confined_ || machine.catalog == nullptr || machine.is_altered()) {
         return std::nullopt;
     }
     if (may_defer(link, record, exchange)) {
@@ -423,7 +423,7 @@ bool Gossip::write_catalog(Link& link, const Record& record, Exchange& exchange,
             return false;
         }
         writer.add(*machine.catalog, *patches);
-    } else if (begun || (link.takes_parts && machine.catalog->size() > link.enough)) {
+    } else if (begun || machine.catalog->size() > link.enough) {
         if (!parts) {
             parts = CatalogInParts{&record, machine.catalog, sent, 0};
         }

@@ -265,8 +265,7 @@ void GracefulRestart::take_over(Handover handover, base::Duration age, base::Ins
     sessions_.restore(handover.clients, now + ClientSessions::lifetime - age);
     of_.forwarder.protected_calls().restore(handover.protected_calls);
     of_.forwarder.confinement().restore(std::move(handover.awaited_answers));
-    if (age >=
-        Availability::restart_timeout) {  // clients and older routers have given up their calls
+    if (age >= Availability::restart_timeout) {  // clients have given up their calls
         return;
     }
     for (const ClientSession& client : handover.clients) {

@@ -76,7 +76,7 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ProtectedCalls::Stored, shard, key, call)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Handover, machine, incarnation, made_at, made_unix_ms, clients,
                                    jobs, envelopes, awaited_pools, protected_calls)
 
-// Routers of 0.2.0 neither write nor read these. A missing key gets its default, so more can be added.
+// The hand-over of 0.2.0 lacks these. A missing key gets its default, so more can be added.
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(ReportTo, party, number, kind)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(DeliveryMark, order, report_to)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(JobTicket, job, attempt, number, owner_incarnation,

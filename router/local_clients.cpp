@@ -17,9 +17,6 @@ constexpr std::size_t session_size_min = 16;
 
 envelope::Hello hello_to_client(const Options& options) {
     envelope::Hello hello = our_hello(options);
-    // Only routers want to know.
-    hello.catalog_patches = false;
-    hello.catalog_parts = hello.streams = hello.pieces = hello.idle_pings = hello.records = false;
     hello.calls = hello.jobs = true;
     return hello;
 }
@@ -80,6 +77,11 @@ Refused LocalClients::why_not_attach(const Connection& connection,
     return std::nullopt;
 }
 
+void LocalClients::refuse(Connection& connection, const base::Reason& why) {
+    connection.terminal.set_closing_cause(base::Cause::of(why.cause));
+    of_.close(connection, "forbidden", why.text);
+}
+
 void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello) {
     if (connection.arrival.by != Entry::local_listener) {
         of_.close(connection, "forbidden",
@@ -94,7 +96,7 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
         const std::string& destination = hello.connect.empty() ? hello.accept : hello.connect;
         if (const Refused why = why_not_connect(connection.arrival, hello.token, destination,
                                                 connection.terminal.name(), of_.now)) {
-            of_.close(connection, "forbidden", *why);
+            refuse(connection, *why);
         } else {
             (hello.connect.empty() ? connection.accept : connection.connect) = destination;
             to_connect_.push_back(connection.terminal.id());
@@ -104,17 +106,17 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
     if (connection.rules != nullptr) {
         if (const Refused why =
                 router::why_not_connect(*connection.rules, connection.arrival, hello.token)) {
-            of_.close(connection, "forbidden", *why);
+            refuse(connection, *why);
             return;
         }
     }
     if (const Refused why = why_not_attach(connection, hello.services)) {
-        of_.close(connection, "forbidden", *why);
+        refuse(connection, *why);
         return;
     }
     if (const Refused why = of_.services.why_no_room(connection.terminal.id(), hello.services,
                                                      connection.owner, of_.now)) {
-        of_.close(connection, "forbidden", *why);
+        refuse(connection, *why);
         return;
     }
     const bool has_flows = hello.flows && hello.backlog && !connection.session.empty();
@@ -137,8 +139,9 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
     envelope::Hello ours = hello_to_client(of_.options);
     ours.address = connection.address;
     ours.topics = hello.topics;
-#ifndef JETWAY_WITHOUT_BACKLOGS  // a test build without them: the simulator must find the loss
-    ours.backlog = connection.forwarding.backlog.is_reported = hello.backlog;
+    ours.backlog = hello.backlog;
+#ifndef JETWAY_WITHOUT_BACKLOGS  // a test build that ignores them: the simulator must find that
+    connection.forwarding.backlog.is_reported = hello.backlog;
 #endif
     if (hello.backlog) {
         connection.terminal.widen_queue();
@@ -146,7 +149,6 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
     ours.flows = connection.forwarding.flows.is_on = has_flows && ours.backlog;
     if (ours.flows) {
         by_session_[{connection.session, connection.owner}] = connection.terminal.id();
-        // An older router has not kept the fates of the earlier envelopes.
         const bool goes_on = of_.forwarder.delivery().on_connected(connection) && before;
         ours.earlier = connection.forwarding.flows.earlier =
             goes_on ? before->earlier + before->received : 0;
@@ -289,10 +291,10 @@ void LocalClients::on_attach(Connection& connection, base::ByteView body) {
     if (names.size() + added.size() > most) {
         refuse("at most " + std::to_string(most) + " services a connection");
     } else if (const Refused why = why_not_attach(connection, *services)) {
-        refuse(*why);
+        refuse(why->text);
     } else if (const Refused full = of_.services.why_no_room(connection.terminal.id(), *services,
                                                              connection.owner, of_.now)) {
-        refuse(*full);
+        refuse(full->text);
     } else {
         of_.services.attach(connection.terminal.id(), *services, of_.now, connection.owner);
         of_.on_services_changed();

@@ -83,6 +83,7 @@ private:
     bool is_foreign(const Connection& connection, const std::string& service) const;
     void end_namesake(const Connection& client);
     void continue_session(Connection& client, const ClientSession& session);
+    void refuse(Connection& connection, const base::Reason& why);
     Refused why_not_attach(const Connection& connection,
                            const std::vector<envelope::ServiceEntry>& services) const;
 

@@ -293,10 +293,10 @@ void Router::on_ended(Connection& connection) {
     if (!terminal.is_router() && terminal.closing_code() != "shutdown" &&
         !terminal.closing_code().empty() && !connection.refused) {
         say(Level::info, "connection refused",
-            {{"peer", terminal.peer_address()},
-             {"terminal", terminal.name()},
-             {"code", terminal.closing_code()},
-             {"why", terminal.closing_message()}});
+            terminal.closing_cause().after({{"peer", terminal.peer_address()},
+                                            {"terminal", terminal.name()},
+                                            {"code", terminal.closing_code()},
+                                            {"why", terminal.closing_message()}}));
     }
 }
 
@@ -316,7 +316,7 @@ void Router::on_hello(TerminalId from, envelope::Hello hello) {
                            connection.arrival.by != Entry::local_listener
                        ? records_.roles().on_hello(connection, hello.machine_id)
                        : std::nullopt) {
-        peering_.expel(connection, *superseded, now_);
+        peering_.expel(connection, superseded->text, now_);
     } else if (connection.kind == LinkKind::direct ||
                (hello.direct && connection.kind == LinkKind::ordinary &&
                 connection.arrival.by == Entry::network_listener)) {
@@ -349,10 +349,10 @@ void Router::on_goodbye(TerminalId from, const envelope::Goodbye& goodbye) {
 void Router::on_link_up(const Neighbour& neighbour, std::uint16_t cost) {
     const base::Duration heartbeat_interval =
         connections_.find(neighbour.terminal)->terminal.liveness().heartbeat_interval();
-    gossip_.on_link_up(neighbour.id, neighbour.machine, cost, now_,
-                       {neighbour.catalog_parts, neighbour.max_frame, heartbeat_interval,
-                        neighbour.certificate.claims.is_ephemeral,
-                        is_confined(neighbour.certificate.claims), neighbour.catalog_patches});
+    gossip_.on_link_up(
+        neighbour.id, neighbour.machine, cost, now_,
+        {neighbour.max_frame, heartbeat_interval, neighbour.certificate.claims.is_ephemeral,
+         is_confined(neighbour.certificate.claims)});
     record({Event::link_up, neighbour.machine, {}});
     records_.exchange().compare(neighbour);
 }
@@ -413,7 +413,7 @@ void Router::review_tunnels() {
         table_, [this](Neighbour& tunnel) { forwarder_.reroute(tunnel, now_); }, now_);
 }
 
-// Older routers raise the incarnation of their catalog without `started`. None lowers it.
+// No router lowers the incarnation of its catalog.
 std::optional<std::string> Router::next_hop_to_namesake(const envelope::Hello& hello) const {
     const auto known = gossip_.find(hello.machine_id);
     if (!known || known->routes.empty() || gossip::is_suspect(known->routes.front().cost) ||
@@ -645,9 +645,6 @@ void Router::forget_machines() {
         traffic_.forget(machine);
         if (machines.ended_at(machine) != base::never) {
             stream_transport_.cut_off(machine, {"no-route", machine + " has left the mesh"});
-        }
-        if (machines.is_ephemeral(machine) && !records_.roles().own_claims().is_ephemeral) {
-            records_.exchange().spread_member(machine);  // for older routers: see Roster
         }
     }
 }

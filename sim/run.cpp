@@ -77,9 +77,6 @@ public:
         outcome_.seed = seed;
         world_.observe(&checker_);
         plan_.set_up(world_, random_);
-        for (HostId host = 0; host < world_.hosts() && seed % 3 == 0; ++host) {
-            world_.host(host).options.gossip.knows_patches = (host + seed / 3) % 3 != 0;
-        }
         add_workloads();
         if (plan_.access.is_on()) {
             world_.tap_links([this](const envelope::Frame& frame) {

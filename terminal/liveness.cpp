@@ -25,10 +25,10 @@ constexpr std::uint8_t ping_value_max = 127;  // msgpack writes it as one byte
 
 }  // namespace
 
-void Liveness::on_hello(bool idle_pings, bool for_streams, base::Instant now) {
-    peer_idles_ = idle_pings;
+void Liveness::on_hello(bool is_router, bool for_streams, base::Instant now) {
+    peer_idles_ = is_router;
     slowdown_ = for_streams ? streams_slowdown : 1;
-    if (idle_pings) {  // a new connection is measured at once, and a few times more
+    if (is_router) {  // a new connection is measured at once, and a few times more
         used_at_ = now;
         pinged_at_ = now - std::max(in_use_measure_interval, options_->hello);
     }

@@ -23,7 +23,7 @@ public:
         : options_(&options), last_heard_(now), last_sent_(now), pinged_at_(now) {}
 
     // Takes what the peer's HELLO says.
-    void on_hello(bool idle_pings, bool for_streams, base::Instant now);
+    void on_hello(bool is_router, bool for_streams, base::Instant now);
     // If both routers propose rare PINGs, the longer interval applies.
     void on_idle_proposal(std::uint64_t interval_ms, bool is_dialled);
     // The agreed time between two PINGs of an idle link; 0 if there is no agreement.
@@ -69,7 +69,7 @@ private:
     base::Instant rare_ping_at() const;
 
     const Options* options_;
-    bool peer_idles_ = false;
+    bool peer_idles_ = false;  // a router needs no fast PINGs while the link is idle
     bool is_dialled_ = false;
     base::Duration peer_interval_{};
     int slowdown_ = 1;  // the link's own connection shows whether the neighbour is dead

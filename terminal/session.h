@@ -32,13 +32,11 @@ public:
 
     // An empty id means that the peer doesn't support sessions. Then nothing is kept or
     // acknowledged.
-    // `peer_takes_pieces`: the peer understands PIECE.
-    explicit LinkSession(base::Bytes id, bool peer_takes_pieces = false)
-        : id_(std::move(id)), has_pieces_(peer_takes_pieces && numbered()) {}
+    explicit LinkSession(base::Bytes id) : id_(std::move(id)) {}
 
     const base::Bytes& id() const { return id_; }
     bool numbered() const { return !id_.empty(); }
-    bool has_pieces() const { return has_pieces_; }
+    bool has_pieces() const { return numbered(); }
 
     // Sending.
 
@@ -151,7 +149,6 @@ private:
                             OutputQueue& queue);
 
     base::Bytes id_;
-    bool has_pieces_;
     std::set<std::uint64_t> withdrawn_;
     std::deque<Kept> kept_;
     std::size_t kept_bytes_ = 0;

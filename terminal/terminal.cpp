@@ -5,6 +5,7 @@
 #include "base/ensure.h"
 #include "base/tcp_statistics.h"
 #include "envelope/packer.h"
+#include "envelope/release.h"
 
 namespace jetway::terminal {
 
@@ -70,7 +71,7 @@ void Terminal::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>
     } else {
         liveness_.on_used(now);
         if (frame_since_ == base::never || counters_.frames_in != frames ||
-            (!options_->fixed.frame_timeout && !has_short_frames_ &&
+            (!options_->fixed.frame_timeout && !is_router() &&
              reader_.held() >= frame_progress_ + frame_progress_min)) {
             frame_since_ = now;
             frame_progress_ = reader_.held();
@@ -195,14 +196,17 @@ bool Terminal::on_first_frame(const Frame& frame, base::Instant now, Receiver& r
         close("version", "this router speaks version 1 of the protocol");
         return false;
     }
+    if (hello->role == envelope::Role::router && hello->release.empty()) {
+        close("version", envelope::upgrade_advice(hello->machine_id));
+        return false;
+    }
     state_ = State::greeted;
     reader_.set_max_frame(options_->max_frame);
     role_ = hello->role;
     for_streams_ = is_router() && hello->for_streams;
     ignores_envelopes_ = for_streams_;
-    has_short_frames_ = is_router() && hello->pieces;
     unsent_limit_ = for_streams_ ? streams_unsent_limit : 0;
-    liveness_.on_hello(hello->idle_pings, for_streams_, now);
+    liveness_.on_hello(is_router(), for_streams_, now);
     liveness_.on_idle_proposal(hello->idle_ms, spec_.dialled);
     peer_machine_ = role_ == envelope::Role::router ? hello->machine_id : std::string();
     peer_incarnation_ = hello->incarnation;

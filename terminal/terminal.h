@@ -253,7 +253,6 @@ private:
     std::size_t unsent_limit_ = 0;
     base::Instant opened_at_;
     Liveness liveness_;
-    bool has_short_frames_ = false;  // the peer sends long ones in pieces
     bool silent_ = false;
     bool abandoned_ = false;
     SizeProbe size_probe_ = SizeProbe::none;

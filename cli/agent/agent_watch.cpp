@@ -169,12 +169,12 @@ std::vector<std::string> AgentWatch::forbidden_uses() const {
     std::vector<std::string> reasons;
     for (const std::string& service : member_.registered) {
         if (const auto why = options.access.why_not_offer(service, options.machine)) {
-            reasons.push_back("the server of --register gets no calls, because " + *why);
+            reasons.push_back("the server of --register gets no calls, because " + why->text);
         }
     }
     for (const std::string& service : member_.forwarded) {
         if (const auto why = options.access.why_not_call(service, options.machine)) {
-            reasons.push_back("a --forward is refused, because " + *why);
+            reasons.push_back("a --forward is refused, because " + why->text);
         }
     }
     return reasons;

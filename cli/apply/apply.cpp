@@ -32,7 +32,6 @@ struct ApplyOptions {
     bool rollback = false;
     bool dry_run = false;
     bool yes = false;
-    bool force = false;
     RouterOptions router;
 };
 
@@ -167,68 +166,6 @@ void print_preview(const Preview& preview, const MeshFacts& mesh, std::uint64_t 
     }
 }
 
-// Something in a mesh configuration that older routers can't obey.
-struct NewFeature {
-    bool (*is_in)(const std::string& text);
-    const char* consequence;
-    const char* remedy;
-    int minor_version = 3;
-    bool is_only_ignored = false;  // so older routers get a warning, and don't stop the file
-};
-
-bool has_policy(const std::string& text, bool (*is_wanted)(const services::Policy&)) {
-    return std::ranges::any_of(config::parse_mesh_file(text).file.policies,
-                               [is_wanted](const auto& one) { return is_wanted(one.second); });
-}
-
-constexpr std::array<NewFeature, 5> new_features{{
-    {[](const std::string& text) { return text.size() > MeshDocument::legacy_text_bytes_max; },
-     "a file of more than 32 KiB needs Jetway 0.3.0, and older routers keep their present rules. ",
-     "shorten the file"},
-    {[](const std::string& text) {
-         return envelope::AccessRules{config::parse_mesh_file(text).file.access}.names_roles();
-     },
-     "a rule with a role needs Jetway 0.3.0, and a router of 0.2.0 then refuses all calls. ",
-     "name machines instead"},
-    {[](const std::string& text) {
-         return config::parse_mesh_file(text).file.state_readers.has_value();
-     },
-     "`state_readers` needs Jetway 0.4.0, and an older router then refuses all calls. ",
-     "remove the setting", 4},
-    {[](const std::string& text) {
-         return has_policy(text, [](const services::Policy& one) {
-             return !one.prefers_own_machine || one.has_direct_queries;
-         });
-     },
-     "`spread` and `queries` need Jetway 0.5.0, and an older router ignores them. ", "", 5, true},
-    {[](const std::string& text) {
-         return has_policy(text,
-                           [](const services::Policy& one) { return one.prefers_nearest_machine; });
-     },
-     "`spread: nearest` needs Jetway 0.6.0, and an older router ignores it. ", "", 6, true},
-}};
-
-// Returns false if the file must not be applied. Members that can't be asked only stop the first
-// file with the feature, because a large mesh always has some.
-bool check_older_members(const NewFeature& feature, const OlderMembers& obstacles,
-                         const MeshDocument& present, bool force) {
-    const bool is_allowed =
-        force || feature.is_only_ignored ||
-        (obstacles.too_old.empty() && (obstacles.unknown.empty() || feature.is_in(present.text)));
-    const std::string start = std::string(is_allowed ? "warning: " : "") + feature.consequence;
-    if (!obstacles.too_old.empty()) {
-        complain(start + "These are too old: " + name_list(obstacles.too_old));
-    }
-    if (!obstacles.unknown.empty()) {
-        complain(start + "These can't be asked for their version: " + name_list(obstacles.unknown));
-    }
-    if (!is_allowed) {
-        complain(std::string("nothing was applied: upgrade and start them, ") + feature.remedy +
-                 ", or add --force");
-    }
-    return is_allowed;
-}
-
 bool is_confirmed(const ApplyOptions& options) {
     if (options.yes || ::isatty(STDIN_FILENO) != 1 || ::isatty(STDOUT_FILENO) != 1) {
         return true;
@@ -269,10 +206,6 @@ int apply_text(const ApplyOptions& options, const MeshSigner& signer, std::strin
     }
     issuer = issuer.empty() ? router->machine_id() : issuer;
     const auto of_router = read_document_at(*router, {}, timeout);
-    if (!of_router && of_router.error().code == "bad-envelope") {
-        complain("the router of " + router->machine_id() + " is too old: upgrade and restart it");
-        return exit_negative;
-    }
     const base::Result<MeshFacts> mesh =
         of_router ? read_mesh_facts(*router, timeout) : of_router.error();
     if (!mesh) {
@@ -291,12 +224,6 @@ int apply_text(const ApplyOptions& options, const MeshSigner& signer, std::strin
     Preview preview = preview_changes(config::parse_mesh_file(present.text).file,
                                       config::parse_mesh_file(*text).file, *mesh, issuer,
                                       read_own_rules(*router, *mesh, timeout));
-    if (const std::vector<std::string> old = too_old_among(statuses); !old.empty()) {
-        preview.warnings.push_back(
-            "these routers are too old to obey, so their services stay as open as they are, and "
-            "they can't call protected ones: " +
-            name_list(old));
-    }
     if (mesh->reachable.size() == 1 && !mesh->offline.empty()) {
         preview.warnings.emplace_back(
             "no other machine is reachable. If this one was restored from a backup, they may have "
@@ -308,14 +235,6 @@ int apply_text(const ApplyOptions& options, const MeshSigner& signer, std::strin
         preview.warnings.push_back(changed_reading);
     }
     print_preview(preview, *mesh, present.serial);
-    if (std::ranges::any_of(new_features, [&](const NewFeature& feature) {
-            return feature.is_in(*text) &&
-                   !check_older_members(feature,
-                                        older_members(statuses, *mesh, feature.minor_version),
-                                        present, options.force);
-        })) {
-        return exit_invalid;
-    }
     if (options.dry_run) {
         return exit_yes;
     }
@@ -385,7 +304,6 @@ void add_apply(CLI::App& verb, Context& context) {
     verb.add_flag("--rollback", options->rollback,
                   "go back to the previous version, under a new serial");
     verb.add_flag("-y,--yes", options->yes, "don't ask, even on a terminal");
-    verb.add_flag("--force", options->force, "apply a file that older members can't obey");
     add_file_option(verb, options->file);
     verb.add_option("--certs", options->certs, "the folder with ca.key, instead of the file's")
         ->type_name("DIR");

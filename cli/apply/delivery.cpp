@@ -1,22 +1,12 @@
 #include "cli/apply/delivery.h"
 
 #include <algorithm>
-#include <cstring>
 
 #include "envelope/digest.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
 
 namespace jetway::cli {
-
-namespace {
-
-bool takes_mesh_file(const envelope::Json& status, std::size_t text_bytes) {
-    return text_bytes <= envelope::MeshDocument::legacy_text_bytes_max ||
-           text_bytes <= console::number_at(console::object_at(status, "meshConfig"), "mostBytes");
-}
-
-}  // namespace
 
 base::Result<void> upload_document(client::Client& router, const envelope::MeshDocument& document,
                                    base::Duration timeout) {
@@ -35,44 +25,14 @@ base::Result<void> upload_document(client::Client& router, const envelope::MeshD
     return {};
 }
 
-std::vector<std::string> too_old_among(const client::Answers& statuses) {
-    std::vector<std::string> machines;
-    for (const auto& [machine, status] : statuses) {
-        if (status && console::object_at(*status, "meshConfig").empty()) {
-            machines.push_back(machine);
-        }
-    }
-    return machines;
-}
-
-OlderMembers older_members(const client::Answers& statuses, const MeshFacts& mesh,
-                           int minor_version) {
-    OlderMembers found{.too_old = {}, .unknown = {mesh.offline.begin(), mesh.offline.end()}};
-    for (const auto& [machine, status] : statuses) {
-        if (!status && !mesh.ephemeral.contains(machine)) {
-            found.unknown.push_back(machine);
-        } else if (status && (!takes_mesh_file(*status, envelope::MeshDocument::text_bytes_max) ||
-                              (minor_version > 3 &&
-                               ::strverscmp(console::text_at(*status, "version").c_str(),
-                                            ("0." + std::to_string(minor_version)).c_str()) < 0))) {
-            found.too_old.push_back(machine);
-        }
-    }
-    return found;
-}
-
 std::string Delivery::text(std::uint64_t serial) const {
-    const std::size_t all =
-        applied.size() + too_old.size() + offline.size() + failed.size() + unconfirmed.size();
+    const std::size_t all = applied.size() + offline.size() + failed.size() + unconfirmed.size();
     std::string text = "Serial " + std::to_string(serial) + " is in force at " +
                        std::to_string(applied.size()) + " of " +
                        console::format_plural(all, "machine") +
                        (applied.empty() ? "" : ": " + name_list(applied)) + "\n";
     if (!offline.empty()) {
         text += "Offline, and will get it on their return: " + name_list(offline) + "\n";
-    }
-    if (!too_old.empty()) {
-        text += "Too old, and will get it after an upgrade: " + name_list(too_old) + "\n";
     }
     for (const auto& [machine, why] : failed) {
         text += "Not applied at " + console::printable(machine) + ": ";
@@ -91,7 +51,6 @@ Delivery await_delivery(client::Client& router, const envelope::MeshDocument& do
     client::Runtime& runtime = router.runtime();
     const base::Instant until = runtime.now() + timeout;
     Delivery delivery{.applied = {},
-                      .too_old = {},
                       .offline = {mesh.offline.begin(), mesh.offline.end()},
                       .failed = {},
                       .unconfirmed = {}};
@@ -104,9 +63,7 @@ Delivery await_delivery(client::Client& router, const envelope::MeshDocument& do
                 status ? console::object_at(*status, "meshConfig") : envelope::Json();
             const std::string problem = console::text_at(state, "problem");
             const bool has_it = console::text_at(state, "digest") == document.short_digest();
-            if (status && (state.empty() || !takes_mesh_file(*status, document.text.size()))) {
-                delivery.too_old.push_back(machine);
-            } else if (has_it && problem.empty()) {
+            if (has_it && problem.empty()) {
                 delivery.applied.push_back(machine);
             } else if (!has_it && !is_last_round && (status || !mesh.ephemeral.contains(machine))) {
                 pending.push_back(machine);
@@ -117,8 +74,8 @@ Delivery await_delivery(client::Client& router, const envelope::MeshDocument& do
             } else {
                 delivery.failed[machine] =
                     "it has serial " + std::to_string(console::number_at(state, "serial")) +
-                    ". It doesn't trust this CA, or the routers that lead to it are too old" +
-                    (document.text.size() > envelope::MeshDocument::legacy_text_bytes_max
+                    ". It doesn't trust this CA, or the routers that lead to it don't" +
+                    (document.text.size() > envelope::MeshDocument::small_text_bytes_max
                          ? ". A large file may also still be on its way: raise --timeout"
                          : "");
             }

@@ -12,27 +12,14 @@ namespace jetway::cli {
 base::Result<void> upload_document(client::Client& router, const envelope::MeshDocument& document,
                                    base::Duration timeout);
 
-// The machines whose answer to `status` shows that they know no mesh configuration.
-std::vector<std::string> too_old_among(const client::Answers& statuses);
-
-// The members that stand in the way of a mesh configuration that needs 0.3.0, or a later minor version.
-struct OlderMembers {
-    std::vector<std::string> too_old;
-    std::vector<std::string> unknown;  // they can't be asked
-};
-
-OlderMembers older_members(const client::Answers& statuses, const MeshFacts& mesh,
-                           int minor_version = 3);
-
 struct Delivery {
     std::vector<std::string> applied;
-    std::vector<std::string> too_old;
     std::vector<std::string> offline;
     std::map<std::string, std::string> failed;  // each machine, and why
     // Each running machine that can't be asked, and why.
     std::map<std::string, std::string> unconfirmed;
 
-    bool is_complete() const { return too_old.empty() && failed.empty(); }
+    bool is_complete() const { return failed.empty(); }
     std::string text(std::uint64_t serial) const;
 };
 

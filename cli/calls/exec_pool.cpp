@@ -9,6 +9,14 @@
 namespace jetway::cli {
 
 namespace {
+
+base::Error command_error(const char* code, const std::string& what) {
+    return {code, "the command " + what, base::Cause::of(base::cause::command)};
+}
+
+}  // namespace
+
+namespace {
 constexpr base::Duration kill_timeout = std::chrono::seconds(2);
 // A platform that signals all processes may reach the command before this process.
 constexpr base::Duration own_signal_timeout = std::chrono::milliseconds(250);
@@ -86,7 +94,7 @@ void ExecPool::start(std::uint64_t number, Job job) {
             return cancel(number, {"timeout", "its caller no longer waits"});
         }
         late.ended_by = late.ended_by.value_or(
-            base::Error{"timeout", "the command ran over its time (`jetway serve --limit`)"});
+            command_error("timeout", "ran over its time (`jetway serve --limit`)"));
         late.process->kill(SIGKILL);
     });
     const bool has_limit = !is_streamed || options_.limits_streams;
@@ -135,13 +143,13 @@ base::Result<base::Bytes> ExecPool::outcome(const Running& job, int status, int 
         return *job.ended_by;
     }
     if (job.process->output_exceeded()) {
-        return base::Error{"failed", "the command wrote more than an answer can hold"};
+        return command_error("failed", "wrote more than an answer can hold");
     }
     if (signal != 0) {
-        return base::Error{"failed", "the command was ended by signal " + std::to_string(signal)};
+        return command_error("failed", "was ended by signal " + std::to_string(signal));
     }
     if (status != 0) {
-        return base::Error{"failed", "the command ended with exit code " + std::to_string(status)};
+        return command_error("failed", "ended with exit code " + std::to_string(status));
     }
     return job.process->output();
 }

@@ -52,7 +52,7 @@ struct SendOptions {
     bool is_paced = false;
 };
 
-// Before 0.5.0, a terminal's rules could forbid the question. Warns of a pool without workers.
+// Warns of a pool without workers.
 bool may_be_pool(client::Client& client, const OutgoingEnvelope& what, base::Duration timeout) {
     envelope::Json arguments = {{"destination", what.destination}, {"partial", true}};
     for (std::size_t next = 0;; ++next) {
@@ -106,7 +106,7 @@ int send_one_way(client::Client& client, const OutgoingEnvelope& what, const bas
     std::uint64_t refused = 0;
     bool has_warned = false;
     client.set_events({.refused = [&](const base::Error& why) {
-        if (why.detail.starts_with(envelope::lost_answer_prefix)) {  // a script must not resend it
+        if (why.cause.code == base::cause::answer_lost) {  // a script must not resend it
             if (!std::exchange(has_warned, true)) {
                 complain("warning: " + why.detail);
             }
@@ -233,7 +233,7 @@ public:
                 print_error(
                     indented_lines("on the host " + detail.host + ":\n" + detail.text, "  "));
             } else if (::isatty(STDERR_FILENO) == 1 &&
-                       answer.error().detail.starts_with("the command ")) {
+                       answer.error().cause.code == base::cause::command) {
                 complain("to see why, start the worker with `jetway serve --send-stderr`");
             }
             print_call_hint(client_, options_.envelope.destination, answer.error().code);

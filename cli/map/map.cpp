@@ -182,7 +182,6 @@ void add_map(CLI::App& verb, Context& context) {
         ->needs(out);
     verb.add_flag("--newline", options->keeps_newline,
                   "send each line with a newline, as the shell's `read` needs");
-    verb.add_flag("--strip-bom")->description("has no effect: a byte order mark is always removed");
     verb.add_flag("--strict", options->is_strict,
                   "fail if inputs keep changing or disappear, if --out is replaced, or if the "
                   "lines are UTF-16");

@@ -87,8 +87,7 @@ void MapCall::on_refused(const base::Error& why) {
         return end(Ending::returned, why);
     }
     const std::string machine(envelope::split_address(worker).machine);
-    if ((why.code == "no-route" || why.code == "no-instance") &&
-        why.detail.ends_with("(at " + machine + ")")) {
+    if ((why.code == "no-route" || why.code == "no-instance") && why.cause.machine == machine) {
         return lose(error);
     }
     may_call_worker_ = may_call_worker_ && why.code != "forbidden";
@@ -104,7 +103,7 @@ void MapCall::on_hello(const std::string& address) {
     if (worker.empty()) {
         error = {"unsupported",
                  "a worker doesn't know maps: it needs `jetway serve`, or the Python or JavaScript "
-                 "library, of 0.4.0 or later"};
+                 "library"};
         channel_->stop_reading();
         enter(Phase::unable);
     }
@@ -112,8 +111,8 @@ void MapCall::on_hello(const std::string& address) {
 
 void MapCall::on_greeting(const MapMessage& message) {
     if (caller_.options.has_folder_outputs && message.key.empty()) {
-        error = {"unsupported", "--folders needs `jetway serve --files` of 0.5.0 or later, which " +
-                                    worker + " is not"};
+        error = {"unsupported",
+                 "--folders needs `jetway serve --files`, which " + worker + " is not"};
         return enter(Phase::unable);
     }
     greeting_ = message;
@@ -183,7 +182,7 @@ void MapCall::give(MapTask next, const Transfer& admitted) {
     } else {
         item.content.assign(line.begin(), line.end());
     }
-    // An older worker reports its progress only when more bytes come, so a pause could last forever.
+    // A worker may report its progress only when more bytes come, so a pause could last forever.
     upload = {.size = item.size,
               .allowed = is_kept ? std::min(admitted.allowed, item.size) : item.size,
               .turn = admitted.turn,

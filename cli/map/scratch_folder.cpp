@@ -33,13 +33,12 @@ base::Result<void> ScratchFolder::create() {
          entry.increment(failed)) {
         const std::filesystem::path& path = entry->path();
         const std::string name = path.filename();
-        const bool names_host = std::ranges::count(name, '-') > 2;  // not so in 0.4.0
         struct stat found {};
         // An empty one may be so new that it has no lock yet.
         if (std::error_code ignored;
             name.starts_with(prefix) && ::lstat(path.c_str(), &found) == 0 &&
             S_ISDIR(found.st_mode) && found.st_uid == ::geteuid() &&
-            (!names_host || name.starts_with(own_prefix) || found.st_mtime < a_week_ago) &&
+            (name.starts_with(own_prefix) || found.st_mtime < a_week_ago) &&
             !std::filesystem::is_empty(path, ignored) && io::lock_file(path, {})) {
             std::filesystem::remove_all(path, ignored);
         }

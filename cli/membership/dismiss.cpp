@@ -76,7 +76,7 @@ private:
     void on_status(console::Host& host, const std::string& machine, const envelope::Json& status) {
         if (!status.contains("agent")) {
             if (token_.empty() || enrollment::is_ephemeral_name(machine)) {
-                miss(host, machine, {"unsupported", "it is no agent, or older than 0.4.0"});
+                miss(host, machine, {"unsupported", "it is no agent"});
             }
         } else if (token_.empty() ||
                    console::text_at(console::object_at(status, "agent"), "token") == token_) {

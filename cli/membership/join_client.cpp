@@ -5,7 +5,6 @@
 
 #include "base/units.h"
 #include "cli/output.h"
-#include "faces/console/causes.h"
 #include "protocols/enrollment/validity.h"
 #include "runtime/client/runtime.h"
 #include "runtime/daemon/certificates/ca_folder.h"
@@ -30,12 +29,8 @@ base::Result<void> check_clocks(const io::Certificate& issuer, const enrollment:
     const std::string name = issuer.subject();
     const std::string remedy = ", and run this command again. The token is unused";
     const base::Result<std::uint64_t> theirs = base::parse_count(answer.time);
-    if (!theirs) {  // an issuer before 0.2.0
-        return base::Error{"certificate", "the certificate of " + name + " is valid from " +
-                                              io::date_and_time_of(issuer.not_before) + " until " +
-                                              io::date_and_time_of(issuer.not_after) +
-                                              ", and it is " + io::date_and_time_of(now) +
-                                              " here: set the clocks, or upgrade " + name + remedy};
+    if (!theirs) {
+        return base::Error{"bad-frame", name + " doesn't tell its time"};
     }
     const auto time = static_cast<std::int64_t>(*theirs);
     if (time >= now - enrollment::clock_skew_max && time <= now + enrollment::clock_skew_max) {
@@ -175,7 +170,7 @@ base::Result<enrollment::Message> await_join_answer(client::Runtime& runtime, Jo
     runtime.wait_until(has_ended, base::never);
     base::Result<enrollment::Message> result =
         attempt.result().value_or(base::Error{"no-router", "no answer"});
-    if (!result && console::cause_of_refused_join(result.error()).code == base::cause::storage) {
+    if (!result && result.error().cause.code == base::cause::storage) {
         return base::Error{"issuer",
                            "at " + attempt.peer() + ", the router " + result.error().detail +
                                ". It must be able to write to its folder of certificates"};

@@ -144,14 +144,6 @@ public:
         if (!is_valid) {
             return enroll();
         }
-        // An issuer before 0.3.0 knows no `check`. It refuses the name unless that is revoked.
-        if (!standing && standing.error().code == "bad-frame" &&
-            request_.rejoin == JoinRequest::Rejoin::always) {
-            base::Result<JoinOutcome> joined = enroll();
-            return !joined && is_join_refused(joined.error())
-                       ? stay(base::Error{"version", "it is older than 0.3.0"})
-                       : std::move(joined);
-        }
         return stay(standing ? std::nullopt : std::optional(standing.error()));
     }
 

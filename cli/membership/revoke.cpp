@@ -52,7 +52,6 @@ base::Result<RevocationOrder> order_by_name(RevocationOrder order, const std::st
                            folder_path + " has no certificate of " + name +
                                ": see `jetway members`, or revoke the name with --force"};
     }
-    // Routers before 0.3.0 would lock that machine out, and the others wouldn't.
     for (const auto& [machine, certificate] : folder.certificates()) {
         if (std::ranges::count(certificate.hosts, base::lower_case(name)) > 0) {
             return base::Error{"usage", (name + " is a host name of the machine ")

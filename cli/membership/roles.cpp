@@ -158,8 +158,7 @@ base::Result<bool> await_roles(const enrollment::Member& member, client::Runtime
         runtime.wait_until([] { return false; }, runtime.now() + poll_interval);
     }
     return base::Error{"timeout", "the change is stored, but " + member.name +
-                                      " hasn't proved its new roles yet: see its log. A router "
-                                      "before 0.3.0 gets them only with its next regular renewal"};
+                                      " hasn't proved its new roles yet: see its log"};
 }
 
 void print_roles(const enrollment::Member& member, bool as_json) {

@@ -82,21 +82,20 @@ public:
                                "this command needs the deployment file and the router of one "
                                "member of a joined mesh"};
         }
-        const auto state = issuer_state_at(router_, {}, timeout_);
-        if (!state || !state->contains("standby")) {
-            return state ? base::Error{"version",
-                                       "the running router is older than 0.4.0: restart it"}
-                         : state.error();
-        }
         return options_.accept             ? accept()
                : options_.promote          ? promote()
                : options_.remove           ? remove()
                : !options_.machine.empty() ? appoint()
-                                           : show(*state);
+                                           : show();
     }
 
 private:
-    base::Result<void> show(const envelope::Json& own) {
+    base::Result<void> show() {
+        const auto here = issuer_state_at(router_, {}, timeout_);
+        if (!here) {
+            return here.error();
+        }
+        const envelope::Json& own = *here;
         const std::string issuer = console::text_at(own, "issuer");
         const std::string standby = console::text_at(own, "standby");
         if (issuer == self_ && !console::flag_at(own, "issuing") && own.contains("problem")) {
@@ -199,10 +198,9 @@ private:
         base::Result<void> done = check_is_eligible(machine);
         const auto state = done ? issuer_state_at(router_, machine, timeout_) : done.error();
         if (!state || !console::flag_at(*state, "acceptsStandby")) {
-            return state ? base::Error{"forbidden",
-                                       machine +
-                                           " has not consented: with Jetway 0.4.0 or later, run "
-                                           "`sudo jetway standby --accept` there"}
+            return state ? base::Error{"forbidden", machine +
+                                                        " has not consented: run "
+                                                        "`sudo jetway standby --accept` there"}
                          : state.error();
         }
         if (const std::string key = folder_.certificate(machine).value_or(io::Certificate()).key;

@@ -2,7 +2,6 @@
 
 #include <set>
 
-#include "cli/apply/delivery.h"
 #include "cli/find_router.h"
 #include "cli/mesh_facts.h"
 #include "envelope/address.h"
@@ -94,7 +93,7 @@ std::vector<std::string> token_warnings(
 std::string reach_warning(const enrollment::Invitation& invitation,
                           const config::MachineConfig& issuer) {
     constexpr base::Duration timeout = std::chrono::seconds(2);
-    if (!invitation.limits && !invitation.is_ephemeral) {
+    if (invitation.limits || !invitation.is_ephemeral) {
         return {};
     }
     client::Runtime runtime;
@@ -103,24 +102,9 @@ std::string reach_warning(const enrollment::Invitation& invitation,
     const auto mesh = router && (*router)->machine_id() == issuer.name
                           ? read_mesh_facts(**router, timeout)
                           : base::Error{};
-    if (!invitation.limits) {
-        return "note: these machines can call or take over every open service." +
-               (mesh ? open_services_text(invitation, issuer.router.access, *mesh) : "") +
-               " If you don't own them, confine them with --offer and --call";
-    }
-    const std::string rule =
-        "routers before 0.4.0 can't link with confined machines, call them or serve them.";
-    if (!mesh) {
-        return "note: " + rule + " `jetway members` shows the versions";
-    }
-    const OlderMembers older =
-        older_members(client::control_all(**router, "status", mesh->reachable, timeout), *mesh, 4);
-    const std::string names =
-        (older.too_old.empty() ? "" : " Upgrade " + name_list(older.too_old) + ".") +
-        (older.unknown.empty()
-             ? ""
-             : " These can't be asked for their version: " + name_list(older.unknown));
-    return names.empty() ? names : "warning: " + rule + names;
+    return "note: these machines can call or take over every open service." +
+           (mesh ? open_services_text(invitation, issuer.router.access, *mesh) : "") +
+           " If you don't own them, confine them with --offer and --call";
 }
 
 }  // namespace jetway::cli

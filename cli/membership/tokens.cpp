@@ -148,7 +148,7 @@ base::Result<std::vector<io::Certificate>> revoke_token(const std::string& token
     return done ? base::Result<std::vector<io::Certificate>>(order.covered) : done.error();
 }
 
-// Routers before 0.3.0 know no tokens, so each permanent member gets a revocation of its own.
+// Each permanent member also gets a revocation of its own: see enrollment::can_forget().
 base::Result<void> lock_out_machines(const std::string& token, IssuerFolder& folder,
                                      client::Runtime& runtime, client::Client& router,
                                      base::Duration timeout) {

@@ -31,7 +31,4 @@ Made make_doctor(const Words& words);
 CommandPtr make_json_ping(std::string destination);
 CommandPtr make_json_trace(std::string destination);
 
-// An older router would ignore `onlyPolicy` in `decisions`, and clear the registrations, too.
-base::Result<void> check_clears_only_policy(const envelope::Json& status);
-
 }  // namespace jetway::console

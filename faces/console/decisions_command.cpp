@@ -21,7 +21,7 @@ public:
     DecisionsCommand(Json args, bool json) : args_(std::move(args)), json_(json) {}
 
     void start(Host& host) override {
-        if (!json_ || flag_at(args_, "onlyPolicy")) {
+        if (!json_) {
             host.ask({.name = "status", .machine = host.machine()});
         } else {
             ask(host, Step::act);
@@ -32,17 +32,13 @@ public:
         if (check_.has_started()) {
             return check_.on_answer(host, answer);
         }
-        const bool checks_version = step_ == Step::status && flag_at(args_, "onlyPolicy");
-        if (!answer && (checks_version || step_ == Step::act || answer.error().code == "timeout")) {
+        if (!answer && (step_ == Step::act || answer.error().code == "timeout")) {
             return fail(host, answer.error());
         }
         if (step_ == Step::act) {
             return conclude(host, *answer);
         }
         (step_ == Step::status ? status_ : before_) = answer ? *answer : Json();
-        if (const Result<void> able = check_clears_only_policy(status_); checks_version && !able) {
-            return fail(host, able.error());
-        }
         ask(host, step_ == Step::status && reports_changes() ? Step::list : Step::act);
     }
 
@@ -143,15 +139,6 @@ private:
 };
 
 }  // namespace
-
-Result<void> check_clears_only_policy(const Json& status) {
-    if (text_at(status, "version").starts_with("0.1.")) {
-        return base::Error{
-            "unsupported",
-            "clearing only a policy needs a router of 0.2.0 or later; nothing was cleared"};
-    }
-    return {};
-}
 
 Made make_decisions(const Words& words) {
     Json args = {{"clear", words.has("--clear")}, {"all", words.has("--all")}};

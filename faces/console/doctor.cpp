@@ -5,7 +5,6 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "base/released_sentences.h"
 #include "base/report.h"
 #include "faces/console/causes.h"
 #include "faces/console/doctor_events.h"
@@ -178,13 +177,6 @@ private:
                         "check the network between the two",
                     at("neighbours", router.machine));
             }
-            if (text_at(row, "streams") == "none") {
-                add(Severity::warning, router.machine,
-                    "the router of " + peer +
-                        " is an older one that carries no byte streams, so they can't take the "
-                        "link there: upgrade it",
-                    at("neighbours", router.machine));
-            }
             if (state != "down" || is_behind_nat(row) ||
                 !seen_.insert(std::minmax(router.machine, peer)).second) {
                 continue;
@@ -241,8 +233,7 @@ private:
         } else {
             const std::uint64_t count = number_at(failure, "times");
             if (code == "version") {
-                what += "the routers speak different versions of the protocol (" +
-                        text_at(failure, "why") + "): upgrade the older one";
+                what += "the routers can't work together: " + text_at(failure, "why");
             } else {
                 what += (address.empty() ? std::string() : "dialled at " + address + ", ") +
                         (text_at(failure, "why").empty() ? code : text_at(failure, "why"));
@@ -550,7 +541,7 @@ private:
         }
         // Routers still offer a former CA's revocations, which a newer member refuses.
         for (Finding& finding : found_) {
-            if (count.has_former() && base::is_untrusted_revocation(finding.kind)) {
+            if (count.has_former() && finding.cause == base::cause::untrusted_revocation) {
                 finding.severity = Severity::note;
             }
         }
@@ -561,7 +552,7 @@ private:
                 add(Severity::error, router.machine,
                     "it lacks " + format_plural(most - known, "revocation") +
                         ", so a revoked machine can still link with it. It, or the routers that "
-                        "lead to it, are too old or don't trust the CA",
+                        "lead to it, don't trust the CA",
                     "jetway members");
             }
         }

@@ -49,6 +49,7 @@ struct Finding {
     std::string pattern{};  // of the machine's name, if it is ephemeral
     // An access rule has refused it.
     bool is_denied_call = false;
+    std::string cause{};  // the `causeCode` of the event that it is about
 };
 
 // Older refusals and events are not reported.

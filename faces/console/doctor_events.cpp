@@ -4,7 +4,6 @@
 #include <map>
 #include <set>
 
-#include "base/released_sentences.h"
 #include "base/report.h"
 #include "faces/console/causes.h"
 #include "faces/console/doctor_fleet.h"
@@ -59,8 +58,7 @@ bool is_caused_by_outsider(const Json& event) {
                text_at(fields, "code") != "handshakes";
     }
     return name == base::event::limit_reached && text_at(fields, "limit") == "joins" &&
-           (cause == base::cause::not_invited || cause == base::cause::revoked ||
-            (cause.empty() && base::is_old_refusal_of_uninvited(text_at(fields, "why"))));
+           (cause == base::cause::not_invited || cause == base::cause::revoked);
 }
 
 // True if the router's present state, or a later event, shows that the trouble has ended.
@@ -72,10 +70,9 @@ bool is_mended(const RouterAnswers& router, const Json& event) {
                    number_at(other, "number") > number_at(event, "number");
         });
     }
-    if (name == "can't issue certificates") {  // up to 0.4, the status doesn't show a missing key
+    if (name == "can't issue certificates") {
         const Json& certificate = object_at(router.status, "certificate");
-        return certificate.contains("issuing") && !certificate.contains("problem") &&
-               !text_at(router.status, "version").starts_with("0.4.");
+        return certificate.contains("issuing") && !certificate.contains("problem");
     }
     // A machine that has links needs no particular other one.
     return (name == base::event::machine_doesnt_answer ||
@@ -168,11 +165,6 @@ void find_other_warnings(const RouterAnswers& router, const NormalTrouble& norma
         const std::string sentence =
             locks_out ? text_at(fields, "peer") + " is revoked" + outcome : event_sentence(event);
         std::string what = sentence;
-        if (code == "version") {
-            what +=
-                "; whoever dials in there speaks another version of the protocol: upgrade "
-                "the older one";
-        }
         what += " (" + format_times(counted.first) + ", last " +
                 format_age(number_at(event, "ageMs")) + " ago)";
         found.push_back({text_at(event, "level") == "error" || code == "version" ? Severity::error
@@ -181,6 +173,7 @@ void find_other_warnings(const RouterAnswers& router, const NormalTrouble& norma
                          router.machine, std::move(what),
                          "jetway events --level info --at " + router.machine, sentence});
         found.back().is_denied_call = cause.code == base::cause::access_rule;
+        found.back().cause = cause.code;
     }
     if (is_revoked) {
         found.push_back(

@@ -298,18 +298,12 @@ void find_mesh_config_faults(const std::vector<RouterAnswers>& routers,
         std::string what = text_at(state, "problem");
         if (what.empty() && router.status.is_object() && number_at(state, "serial") < newest) {
             what = "it doesn't have mesh.yml with serial " + std::to_string(newest) +
-                   ", so those rules don't protect its services: " +
-                   (state.empty() ? "its router is too old"
-                                  : "it doesn't trust the CA, or the routers that lead to it are "
-                                    "too old");
-            if (!state.empty() && !state.contains("mostBytes")) {
-                what += ". If the file has more than 32 KiB, upgrade this router";
-            }
+                   ", so those rules don't protect its services: it doesn't trust the CA, or the "
+                   "routers that lead to it don't";
         }
         if (!what.empty()) {
-            found.push_back(
-                {Finding::Severity::error, router.machine, std::move(what),
-                 state.empty() ? "jetway members" : "jetway config --at " + router.machine});
+            found.push_back({Finding::Severity::error, router.machine, std::move(what),
+                             "jetway config --at " + router.machine});
         }
     }
     if (routers.size() > 1) {  // the services of other machines are known

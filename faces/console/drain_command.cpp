@@ -102,14 +102,12 @@ bool is_drained(const Json& answer, const std::string& service) {
     });
 }
 
-// Routers before 0.2.0 forget a finished drain so soon that nobody can tell.
 bool is_called_off(const Json& answer, const std::string& service) {
     const Json& services = list_at(answer, "services");
     return !flag_at(answer, "all") &&
-           (service.empty() ||
-            (answer.contains("separated") && std::ranges::none_of(services, [&](const Json& one) {
-                 return text_at(one, "name") == service;
-             })));
+           (service.empty() || std::ranges::none_of(services, [&](const Json& one) {
+                return text_at(one, "name") == service;
+            }));
 }
 
 struct DrainOptions {

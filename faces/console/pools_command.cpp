@@ -21,9 +21,6 @@ using envelope::Json;
 class MeshJobs {
 public:
     void add(const std::string& machine, const Json& answer) {
-        if (!answer.contains("jobs")) {
-            too_old_.insert(machine);
-        }
         for (Json job : list_at(answer, "jobs")) {
             if (job.is_object()) {
                 job["machineId"] = machine;
@@ -47,7 +44,7 @@ public:
         std::ranges::stable_sort(jobs_, {}, [](const Json& job) {
             return std::pair(text_at(job, "service"), UINT64_MAX - number_at(job, "ageMs"));
         });
-        return {{"jobs", jobs_}, {"jobsLeftOut", left_out_}, {"withoutJobList", too_old_}};
+        return {{"jobs", jobs_}, {"jobsLeftOut", left_out_}};
     }
 
     std::string as_text(bool colour) const {
@@ -83,7 +80,6 @@ private:
 
     std::vector<Json> jobs_;
     std::multimap<std::string, Json> attempts_;
-    std::set<std::string> too_old_;
     std::uint64_t left_out_ = 0;
 };
 
@@ -186,14 +182,10 @@ private:
         if (!unanswered_.empty()) {
             host.print_progress(printable("warning: the jobs and workers of " +
                                           joined_at(all, "unanswered") +
-                                          " are missing: no answer, or an older router"));
+                                          " are missing: no answer"));
         }
         if (lists_jobs_) {
             all.update(jobs_.finish());
-        }
-        if (const std::string old = joined_at(all, "withoutJobList"); !old.empty()) {
-            host.print_progress(
-                printable("warning: these routers are too old to list their jobs: " + old));
         }
         host.print(json_ ? json_line(all) + "\n" : as_text(host.colour()));
         host.finish();

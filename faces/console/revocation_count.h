@@ -18,27 +18,22 @@ public:
             return;
         }
         has_former_ = has_former_ || number_at(status, "formerRevocations") > 0;
-        best_ = std::max(best_, std::tuple(!status.contains("agent"),
-                                           number_at(status, "revocationHorizonUnixMs"),
-                                           trusted(status), status.contains("formerRevocations")));
+        best_ = std::max(best_,
+                         std::tuple(!status.contains("agent"),
+                                    number_at(status, "revocationHorizonUnixMs"), known(status)));
     }
     std::uint64_t expected() const { return std::get<2>(best_); }
     bool has_former() const { return has_former_; }
-    // Routers up to 0.4.0 don't say how many of theirs are from a former CA, and so can't spread.
-    std::uint64_t known(std::uint64_t all, std::uint64_t former) const {
-        return std::get<3>(best_) ? all - std::min(all, former) : all;
+    // The revocations of a former CA don't count, because they can't spread.
+    static std::uint64_t known(std::uint64_t all, std::uint64_t former) {
+        return all - std::min(all, former);
     }
-    std::uint64_t known(const envelope::Json& status) const {
+    static std::uint64_t known(const envelope::Json& status) {
         return known(number_at(status, "revocations"), number_at(status, "formerRevocations"));
     }
 
 private:
-    static std::uint64_t trusted(const envelope::Json& status) {
-        const std::uint64_t all = number_at(status, "revocations");
-        return all - std::min(all, number_at(status, "formerRevocations"));
-    }
-
-    std::tuple<bool, std::uint64_t, std::uint64_t, bool> best_;
+    std::tuple<bool, std::uint64_t, std::uint64_t> best_;
     bool has_former_ = false;  // some router has revocations of a former CA
 };
 

@@ -11,7 +11,7 @@ namespace jetway::console {
 // `name` is the one that was asked for, or empty.
 std::string topics_text(const envelope::Json& answer, const std::string& name, bool colour);
 
-// Tells from a router's `status` whether `doctor` needs its `topics`. An older router is not asked.
+// Tells from a router's `status` whether `doctor` needs its `topics`.
 bool may_have_topic_troubles(const envelope::Json& status);
 // Reports recent drops and evictions, and wants that keep failing. Replaced values are normal.
 void find_topic_troubles(const RouterAnswers& router, std::vector<Finding>& found);

@@ -133,8 +133,7 @@ void Trace::on_answer(std::uint64_t id, std::string_view source, const Json& dat
 void Trace::on_error(std::uint64_t id, const std::string& code, const std::string& message,
                      const std::string& at, base::Instant now) {
     Leg& leg = legs_.back();
-    if (id == way_id_ && legs_.size() == 2 && step_ == Step::way && code == "unsupported" &&
-        message.find("confined") != std::string::npos) {
+    if (id == way_id_ && legs_.size() == 2 && step_ == Step::way && code == "unsupported") {
         legs_.pop_back();  // a confined machine may not trace the way back
         step_ = Step::done;
         deadline_ = base::never;

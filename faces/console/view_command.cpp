@@ -58,12 +58,7 @@ public:
             return check_.on_answer(host, answer);
         }
         if (!answer) {
-            base::Error error = answer.error();
-            if (view_.request == "topics" &&
-                error.detail.find("there is no request") != std::string::npos) {
-                error = {"unsupported", "that router is too old for topics: upgrade it to 0.5.0"};
-            }
-            return host.fail(view_.request + " of router@" + host.machine(), error);
+            return host.fail(view_.request + " of router@" + host.machine(), answer.error());
         }
         host.print(view_.json ? json_line(*answer) + "\n" : view_.text(*answer, host.colour()));
         if (!view_.warning.empty()) {

@@ -326,18 +326,8 @@ std::string policies_text(const Json& answer, bool colour) {
             row["setAt"] = "(default)";
         }
     }
-    const std::string old = printable(joined_at(answer, "withoutJobOptions"));
-    const std::string unlimited = printable(joined_at(answer, "withoutAttemptLimits"));
     return table_text(rows, {{"SERVICE", "name"}, {"POLICY", "policy"}, {"SET AT", "setAt"}},
-                      "no services", colour) +
-           (old.empty() ? ""
-                        : "\nwarning: these routers are too old for `wait`, `lost_after` and "
-                          "`reruns`, and obey only the rest: " +
-                              old + "\n") +
-           (unlimited.empty() ? ""
-                              : "\nwarning: `run_timeout` and `job_memory` don't apply to the jobs "
-                                "that these older routers send: " +
-                                    unlimited + "\n");
+                      "no services", colour);
 }
 
 std::string decisions_text(const Json& answer, bool colour) {

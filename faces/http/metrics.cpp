@@ -495,7 +495,6 @@ private:
         counter("jetway_events_total", "Events since the router's start.", number(all_, "events"));
     }
 
-    // A router of an earlier version has none.
     void services() {
         const Json& rows = at(all_, "serviceMetrics");
         const auto column = [&](std::string_view key) {

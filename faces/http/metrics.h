@@ -1,5 +1,5 @@
 // The page /metrics: the answer to the control request `statistics`, for Prometheus. docs/admin.md
-// explains each metric. Fields that the answer lacks, for example that of an older router, count as
+// explains each metric. Fields that the answer lacks count as
 // 0 or are left out. Nothing is thrown.
 #pragma once
 

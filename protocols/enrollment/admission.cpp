@@ -80,7 +80,7 @@ Verdict renewed(const Member& member, std::optional<Invitation> invitation, cons
     return verdict;
 }
 
-// Routers before 0.3.0 take every DNS name of a certificate for a machine's name.
+// In a certificate from before 0.3.0, every DNS name counts as a machine's name.
 base::Result<void> check_hosts(const std::string& name, const std::vector<std::string>& hosts,
                                const Facts& facts) {
     if (const std::optional<Member> other = holder_of(name, facts)) {
@@ -157,10 +157,6 @@ base::Result<Verdict> take_use(const JoinRequest& request, Invitation invitation
 
 base::Result<Verdict> join_as_ephemeral(const JoinRequest& request, const Invitation& invitation,
                                         const Facts& facts) {
-    if (request.is_legacy_client) {
-        return refusal(
-            "the token is for ephemeral members, which need Jetway 0.3.0: upgrade first");
-    }
     const std::string name = ephemeral_name(invitation, request.key);
     if (facts.name_revoked_before(name) > 0) {
         return revoked_refusal();
@@ -323,12 +319,6 @@ base::Result<Verdict> decide_join(const JoinRequest& request, const Facts& facts
         return base::Error{undecided, "the issuer and its standby are reconnecting"};
     }
     base::Result<Verdict> verdict = choose_member(request, facts);
-    if (verdict && request.is_legacy_client && facts.is_mesh_file_large) {
-        return base::Error{"too-large", "this mesh's mesh.yml needs Jetway 0.3.0: upgrade first"};
-    }
-    if (verdict && verdict->member.claims.limits && !request.knows_limits) {
-        return refusal("the token is for confined members, which need Jetway 0.4.0: upgrade first");
-    }
     if (verdict && facts.is_mesh_file_damaged) {
         return refusal(
             "the issuer's copy of the mesh configuration is damaged, so this machine would have no "
@@ -403,8 +393,7 @@ base::Result<RoleChange> change_roles(const Member& member, const std::vector<st
 }
 
 bool can_forget(const Member& member, std::int64_t confirmed_time, const Facts& facts) {
-    // Routers before 0.3.0 ignore the revocation of a token, so the member needs one of its own.
-    // A certificate of those releases names no token, and an upgrade leaves it in place.
+    // A certificate from before 0.3.0 names no token, and an upgrade leaves it in place.
     const bool has_ended =
         (!member.claims.token.empty() &&
          member.validity.from < facts.name_revoked_before(member.name)) ||

@@ -44,7 +44,6 @@ struct Facts {
     bool is_indexed = true;    // members_with() is complete
     bool is_settling = false;  // the issuer has just started, so presence() may lack members
     std::int64_t settled_seconds = 0;  // how long it has run since then, by a monotonic clock
-    bool is_mesh_file_large = false;
     bool is_mesh_file_damaged = false;
     bool is_restored = false;  // the folder is from a backup, so it may lack members
     bool is_self_revoked = false;
@@ -75,8 +74,6 @@ struct JoinRequest {
     std::string host{};
     std::string listen_ip{};          // only if the client also connects from there
     std::optional<Member> earlier{};  // its `certificate`, only if a trusted CA has signed it
-    bool is_legacy_client = false;    // before 0.3.0
-    bool knows_limits = true;
 };
 
 // The caller stores `invitation` first, so that no crash lets a token admit a machine too many. It

@@ -130,7 +130,7 @@ public:
     // `worker` is 0 unless `machine` is this one.
     virtual void send_job(Transit& job, const MachineEntry& machine, TerminalId worker,
                           base::Instant now) = 0;
-    virtual void refuse_job(Transit& job, Refusal refusal, std::string_view why,
+    virtual void refuse_job(Transit& job, Refusal refusal, const base::Reason& why,
                             base::Instant now) = 0;
     // Counts a refusal, but sends no error: the envelope goes back to its router, or is a repeat.
     virtual void drop_job(const Transit& job, Refusal refusal, base::Instant now) = 0;

@@ -13,6 +13,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/cause.h"
 #include "base/shared_list.h"
 #include "router/connections/arrival.h"
 
@@ -42,7 +43,11 @@ struct LocalTerminal {
 const TerminalRules* rules_for(const std::vector<LocalTerminal>& locals, const Arrival& who);
 
 // The reason for a refusal, or nothing if the action is allowed.
-using Refused = std::optional<std::string>;
+using Refused = std::optional<base::Reason>;
+
+inline base::Reason about_reply_to(const base::Reason& why) {
+    return {"replyTo: " + why.text, why.cause};
+}
 
 // These three functions check the rules of a terminal. Don't call them for services inside this
 // program, since the rules don't apply to them.

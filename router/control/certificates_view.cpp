@@ -74,7 +74,7 @@ Answer answer_certificates(const RouterState& router, const ControlRequest& requ
     }
     nlohmann::ordered_json answer = router.begin("jetway.certificates/1");
     // A large document has hundreds of parts, and each full answer reads all issued certificates.
-    if (request.number("size") > 2 * envelope::MeshDocument::legacy_text_bytes_max) {
+    if (request.number("size") > 2 * envelope::MeshDocument::small_text_bytes_max) {
         return packed(answer);
     }
     const ProcessFigures figures = router.figures();

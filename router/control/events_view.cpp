@@ -76,6 +76,9 @@ Answer answer_refusals(const RouterState& router, const ControlRequest& /*reques
                         {"why", row->why},
                         {"firstMs", age_ms(row->first, router.now)},
                         {"lastMs", age_ms(row->last, router.now)}});
+        if (!row->cause.code.empty()) {
+            rows.back()[base::Cause::code_key] = row->cause.code;
+        }
     }
     Json answer = router.begin("jetway.refusals/1");
     answer["refusals"] = std::move(rows);

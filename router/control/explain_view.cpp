@@ -233,7 +233,7 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
     if (denial) {
         decision = {};
         decision.refusal = Refusal::forbidden;
-        decision.message = *denial;
+        decision.message = denial->text;
     }
     const bool connected = decision.outcome == Decision::Outcome::connected;
     Json answer = router.begin("jetway.explain/1");

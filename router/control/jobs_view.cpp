@@ -1,5 +1,5 @@
 // The jobs in the answer to `pools`. A job's owner lists it. Its worker's router does so only if the
-// owner is gone or too old. No JobId may appear here, because its holder can end the job.
+// owner is gone. No JobId may appear here, because its holder can end the job.
 #include "router/control/jobs_view.h"
 
 #include <algorithm>
@@ -106,8 +106,7 @@ void list_attempts(const RouterState& router, JobList& jobs, JobList& attempts) 
 void list_jobs_without_ticket(const RouterState& router, JobList& jobs) {
     router.farm.pools().running().jobs().for_each([&](const PoolJob& job) {
         const MachineEntry* machine = router.forwarder.table().machine(job.machine);
-        const bool is_listed_there =
-            machine != nullptr && !machine->self && machine->reachable() && machine->owns_jobs();
+        const bool is_listed_there = machine != nullptr && !machine->self && machine->reachable();
         if (job.attempt == 0 && !job.is_watched && !is_listed_there && jobs.admits(job.service)) {
             jobs.add({without_alias({job.service, job.source, job.answer_to, job.id}),
                       state_at_worker(router.farm.jobs(), job.machine), job.began, 1, job.machine,

@@ -33,8 +33,7 @@ ControlRequest from_visitor(ControlRequest request, const Options& options, cons
     return request;
 }
 
-// The router of another machine has judged its own user, if its catalog says that it does so. An
-// answer that goes to a third party has no keys.
+// The router of another machine has judged its own user. An answer that goes to a third party has no keys.
 ControlRequest from_envelope(ControlRequest request, const RouterState& router,
                              const envelope::EnvelopeView& envelope, const Transit& transit) {
     if (envelope.answer_to() != envelope.source) {
@@ -51,9 +50,7 @@ ControlRequest from_envelope(ControlRequest request, const RouterState& router,
     const std::string machine(envelope::split_address(envelope.source).machine);
     request.is_readable_by_relays = transit.trust == Trust::link;
     request.may_see_keys = [&router, machine](std::string_view name) {
-        const auto known = router.gossip.find(machine, gossip::RouteOrder::selected_first);
-        return known && known->catalog != nullptr && known->catalog->hides_keys &&
-               router.options.access.may_call(name, machine);
+        return router.options.access.may_call(name, machine);
     };
     return request;
 }
@@ -112,7 +109,7 @@ Requests::Make Requests::begin(const envelope::EnvelopeView& envelope, const Tra
     }
     if (request->changes_router()) {
         if (const Refused why = why_not_change(envelope, transit)) {
-            return refuse({"forbidden", *why});
+            return refuse(base::forbidden(*why));
         }
         const base::ByteView id = envelope.answer_id();
         AnswerTo to{std::string(envelope.answer_to()),
@@ -210,7 +207,7 @@ Answer Requests::ask(const ControlRequest& request, const Arrival& who, base::In
     state_.now = now;
     if (request.changes_router()) {
         if (const Refused why = why_not_control(state_.options.control, who)) {
-            return Error{"forbidden", *why};
+            return base::forbidden(*why);
         }
         return respond(request);
     }

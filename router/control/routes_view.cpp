@@ -141,20 +141,6 @@ Answer answer_routes(const RouterState& router, const ControlRequest& request) {
     return packed(answer, {{"routes", &rows}});
 }
 
-namespace {
-
-// The deprecated field `ninep`: the address of a 9P server, without 9P in its scheme.
-std::string_view ninep_field(std::string_view address) {
-    for (const std::string_view prefix : {"9p://", "9p+"}) {
-        if (address.starts_with(prefix)) {
-            return address.substr(prefix.size());
-        }
-    }
-    return "";
-}
-
-}  // namespace
-
 Answer answer_services(const RouterState& router, const ControlRequest& /*request*/) {
     Rows rows;
     Rows machines;
@@ -177,8 +163,7 @@ Answer answer_services(const RouterState& router, const ControlRequest& /*reques
                         "instance", entry.instance, "health", health_name(entry.health),
                         "capabilities", capabilities, "version", entry.service.version, "weight",
                         entry.service.weight, "hops", hops, "reachable", hops >= 0, "address",
-                        entry.address, "reason", entry.reason, "ninep", ninep_field(entry.address),
-                        "onlyPolicy",
+                        entry.address, "reason", entry.reason, "onlyPolicy",
                         ours && entry.health == envelope::Health::detached &&
                             std::ranges::count(router.options.services, entry.service.name,
                                                &services::ConfiguredService::name) == 0);

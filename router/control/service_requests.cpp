@@ -167,28 +167,13 @@ Json versions_of(const ServiceEntry& service) {
     return rows;
 }
 
-Json machines_without(bool (MachineEntry::*has_feature)() const, const ServicesNow& here) {
-    Json names = Json::array();
-    for (const auto& view : here.gossip.machines()) {
-        const MachineEntry* machine = here.table.machine(view.machine);
-        if (machine != nullptr && machine->reachable() && !(machine->*has_feature)()) {
-            names.push_back(machine->name);
-        }
-    }
-    return names;
-}
-
 base::Bytes policies(const std::string& service, const ServicesNow& here) {
     Rows rows;
-    bool has_job_options = false;
-    bool has_attempt_limits = false;
     const auto add = [&](const std::string& name, const services::Policy& policy,
                          const std::string& set_at, std::uint64_t revision) {
         if (service.empty() || name == service) {
             rows.add_by(name, "name", name, "policy", policy.text(), "setAt", set_at, "revision",
                         revision);
-            has_job_options = has_job_options || policy.has_job_options();
-            has_attempt_limits = has_attempt_limits || policy.has_attempt_limits();
         }
     };
     here.table.for_each_service([&](const ServiceEntry& one) {
@@ -210,12 +195,6 @@ base::Bytes policies(const std::string& service, const ServicesNow& here) {
     Json answer = {{"schema", "jetway.policy/1"}, {"machineId", here.machine}};
     if (const ServiceEntry* one = here.table.service(service)) {
         answer["versions"] = versions_of(*one);
-    }
-    if (has_job_options) {
-        answer["withoutJobOptions"] = machines_without(&MachineEntry::owns_jobs, here);
-    }
-    if (has_attempt_limits) {
-        answer["withoutAttemptLimits"] = machines_without(&MachineEntry::reports_transfers, here);
     }
     return packed(answer, {{"services", &rows}});
 }
@@ -429,7 +408,7 @@ base::Result<void> change_all_services(services::LocalServices& services,
         const Refused forbidden =
             requests[i].changes_router() ? why_not_control(rights, who) : std::nullopt;
         if (forbidden) {
-            error = {"forbidden", *forbidden};
+            error = {"forbidden", forbidden->text};
         } else if (const RequestKind* kind = find_request(requests[i].name);
                    kind == nullptr || !kind->can_change_services()) {
             error = {"bad-envelope", requests[i].name + " changes nothing here"};

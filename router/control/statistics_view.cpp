@@ -8,6 +8,7 @@
 #include "base/address.h"
 #include "envelope/digest.h"
 #include "envelope/pattern.h"
+#include "envelope/release.h"
 #include "router/control/answers.h"
 #include "router/control/request_queue.h"
 #include "router/links/mesh_records.h"
@@ -437,6 +438,11 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
     answer["startedDrained"] = drain != nullptr && drain->is_restored;
     answer["drainedPrograms"] = router.services.drained_programs();
     answer["warnings"] = figures.warnings ? figures.warnings() : std::vector<std::string>();
+    for (const std::string& machine : router.forwarder.table().too_old()) {
+        answer["warnings"].push_back(
+            "the router of " + machine +
+            " is too old, so it gets no traffic: " + envelope::upgrade_advice(machine));
+    }
     answer["severalPrimaries"] = several_primaries_json(router);
     if (!figures.agent.empty()) {
         answer["agent"] = figures.agent;

@@ -106,7 +106,7 @@ Json penalty_reasons(const Neighbour& neighbour) {
     return reasons;
 }
 
-// Whether the link has its second connection, or can't have one.
+// Whether the link has its second connection.
 std::string_view streams_of(const Neighbour& neighbour, const ConnectionTable& connections) {
     const Connection* second = connections.find(neighbour.stream_terminal);
     return !neighbour.streams ? "none" : second != nullptr && second->terminal.up() ? "up" : "down";

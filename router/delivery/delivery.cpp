@@ -57,11 +57,12 @@ void Delivery::settle(const ReportTo& to, Fate fate, base::Instant now) {
     fate.first = to.number;
     if (to.kind == ReportTo::Kind::hairpin && fate.has_error()) {
         envelope::ErrorFields error = *fate.error;
-        error.message = std::string(envelope::lost_answer_prefix) +
-                        "its answer has failed: " + error.code + ": " + error.message;
+        error.message =
+            "it has run, but its answer has failed: " + error.code + ": " + error.message;
         error.code = refusal_code(Refusal::link_lost);
         error.is_not_run = false;
         error.has_begun = true;
+        error.cause = base::cause::answer_lost;
         fate.kind = std::min(fate.kind, Fate::Kind::failed);
         fate.error = envelope::shared_error(std::move(error));
     }
@@ -84,7 +85,8 @@ void Delivery::on_settled(const Outflow& flow, const ReportTo& report_to, const 
     ++counters_.failed;
     if (is_sender_told && !reports_.knows(report_to.party)) {
         outlet_.refuser().record().log().note(refusal_of(fate.error->code), lane.destination,
-                                              lane.source, {}, fate.error->message, now);
+                                              lane.source, {},
+                                              {fate.error->message, fate.error->cause}, now);
     }
     if (fate.kind == Fate::Kind::refused && message != nullptr) {
         outlet_.refuser().send_error(*message, *fate.error, is_sender_told, now);
@@ -258,7 +260,6 @@ void Delivery::on_ended(const Connection& client, bool has_said_goodbye, base::I
 
 // A sender must know that its messages are handled when it hears that their service has ended.
 void Delivery::on_table_changed(base::Instant now) {
-    outflows_.on_table_changed(now);
     lanes_.hurry(now);
     inflows_.receipts().hurry(now);
 }
@@ -290,7 +291,7 @@ void Delivery::turn(base::Instant now) {
 
 // --- A restart of this router
 
-// A living sender with an older library would hear nothing if no other router followed.
+// A living sender without flows would hear nothing if no other router followed.
 void Delivery::stop(base::Instant now) {
     inflows_.receipts().send_all(now);
     lanes_.refuse_if(

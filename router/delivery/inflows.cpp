@@ -305,11 +305,12 @@ void Inflows::restore_from(const Connection& client, const envelope::Progress::F
         receipts_.record_all(
             *flow, share.take_finished(report),
             {.kind = Fate::Kind::failed,
-             .error = envelope::shared_error({"link-lost",
-                                              std::string(envelope::lost_answer_prefix) +
-                                                  "the router that had its answer was killed",
-                                              options_.machine,
-                                              {}})},
+             .error = envelope::shared_error(
+                 {.code = "link-lost",
+                  .message = "it has run, but the router that had its answer was killed",
+                  .at = options_.machine,
+                  .destination = {},
+                  .cause = base::cause::answer_lost})},
             now);
         for (auto& [first, run] : share.open) {
             run.wants_answer = true;

@@ -4,7 +4,7 @@
 // Promises: what waits for a route or a held destination is older than all that is parked in its lane.
 // A lane waits for an instance only if it had unsettled messages when it missed one, and only for
 // Availability::worker_timeout. Then its messages go on like new ones, or get their errors. A program
-// with an older library can't say that it closes, so it hears at once that an instance has ended.
+// without flows can't say that it closes, so it hears at once that an instance has ended.
 #pragma once
 
 #include <map>

@@ -481,9 +481,6 @@ void Outflows::review(Outflow& flow, base::Instant now) {
     const MachineEntry* machine = table_.machine(flow.machine);
     const bool is_reachable = machine != nullptr && machine->reachable();
     const bool is_sound = is_reachable && machine->is_sound();
-    if (is_reachable && machine->catalog != nullptr && !machine->takes_flows()) {
-        return abandon(flow, true, "an older router has replaced that of " + flow.machine, now);
-    }
     const bool is_back = is_sound && (now - flow.sound_at > 2 * outflow_review_interval ||
                                       std::exchange(flow.incarnation, machine->incarnation()) !=
                                           machine->incarnation());
@@ -517,17 +514,6 @@ void Outflows::review(Outflow& flow, base::Instant now) {
     }
     if (is_sound && !flow.sent.empty()) {
         probe_if_stalled(flow, now);
-    }
-}
-
-// An older router gets new messages without a flow, so the earlier ones must be released at once.
-void Outflows::on_table_changed(base::Instant now) {
-    for (const FlowId id : busy_) {
-        Outflow& flow = flows_.at(id);
-        const MachineEntry* machine = table_.machine(flow.machine);
-        if (machine != nullptr && machine->catalog != nullptr && !machine->takes_flows()) {
-            review(flow, now);
-        }
     }
 }
 

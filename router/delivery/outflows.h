@@ -92,7 +92,6 @@ public:
 
     void on_receipt(const envelope::Receipt& receipt, std::string_view machine, Trust trust,
                     base::Instant now);
-    void on_table_changed(base::Instant now);
     void turn(base::Instant now);
     base::Instant next_deadline() const { return due_; }
 

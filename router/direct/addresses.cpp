@@ -84,16 +84,6 @@ bool is_public_ip(std::string_view host) {
     return is_routable_unicast(host) && !is_private_host(host);
 }
 
-base::Result<base::Address> parse_observed(std::string_view text) {
-    constexpr std::string_view mapped = "::ffff:";
-    base::Result<base::Address> address = base::parse_address(text, base::Address::Scheme::tls);
-    if (address && address->host.starts_with(mapped) &&
-        base::parse_ipv4(address->host.substr(mapped.size()))) {
-        address->host.erase(0, mapped.size());
-    }
-    return address;
-}
-
 OwnAddresses own_addresses(const std::vector<base::Address>& listeners,
                            const std::vector<std::string>& hosts, const std::string& outside_host,
                            const std::vector<base::Address>& advertised) {

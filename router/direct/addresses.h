@@ -29,9 +29,6 @@ bool is_ipv6_host(std::string_view host);
 bool is_private_host(std::string_view host);
 // True for a unicast IP address that is neither private nor loopback.
 bool is_public_ip(std::string_view host);
-// Reads the address that an observer has seen. An older router that listens at :: reports an IPv4
-// peer as ::ffff:192.0.2.1, which becomes 192.0.2.1.
-base::Result<base::Address> parse_observed(std::string_view text);
 
 // `hosts` are the addresses of the interfaces, the best first. `outside_host` is this machine as an
 // observer has seen it, or empty. `advertised` addresses come first. The result has no observers.

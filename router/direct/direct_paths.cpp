@@ -57,7 +57,7 @@ Refused DirectPaths::why_not(const std::string& machine) const {
         return options.machine + " has no route to " + machine;
     }
     if (!view->catalog->direct) {
-        return "direct links are off at " + machine + ", or its router is too old for them";
+        return "direct links are off at " + machine;
     }
     return view->catalog->stopping ? Refused("the router of " + machine + " stops") : std::nullopt;
 }
@@ -84,7 +84,7 @@ void DirectPaths::want(const std::string& machine) {
     }
     incarnations_[machine] = of_.gossip.find(machine)->catalog->incarnation;
     if (const Refused full = why_full(machine)) {
-        rendezvous_.give_up(machine, *full, of_.now);
+        rendezvous_.give_up(machine, full->text, of_.now);
     } else {
         rendezvous_.begin(machine, of_.now);
     }
@@ -106,7 +106,7 @@ void DirectPaths::on_notice(const std::string& machine, const DirectNotice& noti
         Refused why = why_not(machine);
         why = why ? why : why_full(machine);
         if (why) {
-            return rendezvous_.give_up(machine, *why, of_.now);
+            return rendezvous_.give_up(machine, why->text, of_.now);
         }
         if (notice.kind == Notice::want && links_.has(machine)) {
             return links_.check(machine, of_.now);
@@ -132,7 +132,7 @@ void DirectPaths::on_hello(Connection& connection, const envelope::Hello& hello)
     Refused why = why_not(hello.machine_id);
     why = why ? why : why_full(hello.machine_id);
     if (why) {
-        return close(connection, "forbidden", *why);
+        return close(connection, "forbidden", why->text);
     }
     // The route can end with an older link that this one replaces.
     const std::uint64_t incarnation = of_.gossip.find(hello.machine_id)->catalog->incarnation;
@@ -182,7 +182,7 @@ void DirectPaths::reconfigure() {
         if (why || !options.direct_links || is_stopped_ || ++kept > options.direct_links_max) {
             links_.retire(
                 machine, DirectLinks::Ending::routine,
-                why.value_or(is_stopped_ ? "a router stops" : "the deployment has changed"),
+                why.value_or(is_stopped_ ? "a router stops" : "the deployment has changed").text,
                 of_.now);
         }
     }
@@ -327,7 +327,7 @@ DirectPaths::Path DirectPaths::path_to(const std::string& machine) const {
         return {"neighbour"};
     }
     if (const Refused why = why_not(machine)) {
-        return {"relayed", *why};
+        return {"relayed", why->text};
     }
     const Rendezvous::Status status = rendezvous_.status(machine);
     if (status.why.empty()) {

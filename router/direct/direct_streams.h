@@ -3,7 +3,7 @@
 //
 //   a stream has data ──► Rendezvous ──HELLO──► tested ──large packets pass──► in use ◄──► silent
 //
-// This Rendezvous talks in DIRECT frames on the link. Older routers ignore them, and aren't dialled.
+// This Rendezvous talks in DIRECT frames on the link.
 //
 // Promises: streams share the link's own connection unless the second one is in use. The second
 // connection ends with its link, and its failure never ends the link.

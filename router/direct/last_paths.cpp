@@ -35,7 +35,7 @@ void LastPaths::resume(const Neighbour& link, base::Instant now) {
     path.terms.rules = rules_of(link.machine, path);
     gossip_.on_link_up(
         link.id, link.machine, 1, now,
-        {true, link.max_frame, path.heartbeat_interval, link.certificate.claims.is_ephemeral,
+        {link.max_frame, path.heartbeat_interval, link.certificate.claims.is_ephemeral,
          is_confined(link.certificate.claims)});
     gossip_.set_backup(link.id, path.terms, now);
 }

@@ -147,7 +147,8 @@ void Rendezvous::on_step(const std::string& machine, Attempt& attempt, const Dir
     using Step = DirectNotice::Kind;
     const bool is_leader = leads(machine);
     std::string outside = notice.addresses.empty() ? "" : notice.addresses.front();
-    if (const auto address = parse_observed(outside); address && outside.starts_with("tls://")) {
+    if (const auto address = base::parse_address(outside, base::Address::Scheme::tls);
+        address && outside.starts_with("tls://")) {
         outside = address->text();
     }
     if (notice.kind == Step::answer && is_leader && attempt.phase == Phase::asking) {
@@ -253,7 +254,8 @@ void Rendezvous::on_observed(const DirectDial& dial, const base::Result<Observed
         return;
     }
     const base::Result<base::Address> seen =
-        observed ? parse_observed(observed->outside) : observed.error();
+        observed ? base::parse_address(observed->outside, base::Address::Scheme::tls)
+                 : observed.error();
     if (seen) {
         attempt->observation.on_seen(dial.address, observed->port, *seen);
     } else {
@@ -351,7 +353,6 @@ std::string Rendezvous::why_failed(const std::string& machine, const Attempt& at
     const std::string plain = plain_dials_failed;
     if (attempt.round == 0) {
         const std::string why = can_punch() ? attempt.obstacle : why_no_punch();
-        // An older router gives no reason.
         return plain + (can_punch() ? machine : self_) + " can't open a NAT: " +
                (why.empty() ? "it has no listener, or no seed that tells it its outside address"
                             : why);

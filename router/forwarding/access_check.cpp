@@ -97,7 +97,7 @@ Refused AccessCheck::why_not_send(const Transit& transit, const Destination& to,
     const std::string_view sender = sender_of(transit);
     const std::string_view source = envelope::split_address(view.source).service;
     if (const Refused why = why_not_answer_to(view.reply_to, sender)) {
-        return "replyTo: " + *why;
+        return about_reply_to(*why);
     }
     if (transit.trust == Trust::tunnel) {
         const Refused why = why_not_address(access, to, sender, view.is_answer());

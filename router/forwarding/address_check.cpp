@@ -116,7 +116,7 @@ std::optional<AddressCheck::Wrong> AddressCheck::check_answer_address(Transit& t
         return Wrong{Refusal::bad_envelope,
                      "`replyTo` can't be a router, because routers take no answers"};
     }
-    // Routers send only answers, but older versions sometimes leave `inReplyTo` out.
+    // Routers send only answers.
     return view.is_answer() ? std::nullopt
                             : add_key(transit, with_id_, base::as_bytes(in_reply_to_0));
 }
@@ -157,7 +157,8 @@ std::optional<AddressCheck::Wrong> AddressCheck::check_request(const Connection&
     }
     if (options_.access.is_confined) {
         return because(Refusal::forbidden,
-                       options_.machine + " is confined, so it may not ask other routers");
+                       {options_.machine + " is confined, so it may not ask other routers",
+                        base::cause::confined_question});
     }
     const RequestTraits asked = traits_of_(transit.view.data);
     if (!asked.why_too_long.empty()) {

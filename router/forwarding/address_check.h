@@ -33,6 +33,7 @@ public:
     struct Wrong {
         Refusal refusal{};
         std::string_view why;  // valid until the next check
+        std::string_view cause{};
     };
 
     // Both must outlive this object.
@@ -56,16 +57,16 @@ public:
     std::optional<Wrong> check_request(const Connection& from, Transit& transit);
     // For an envelope that must come from the router at the other end of its connection.
     std::optional<Wrong> check_ends(const Connection& from, const Transit& transit) const;
-    // For any envelope, because its first router may be an older version, or lie.
+    // For any envelope, because its first router may lie.
     std::optional<Wrong> check_answer_address(Transit& transit);
 
     // True if an envelope that has an id passes both checks with this `replyTo`.
     static bool is_good_reply_to(std::string_view address);
 
 private:
-    Wrong because(Refusal refusal, std::string why) {
-        why_ = std::move(why);
-        return {refusal, why_};
+    Wrong because(Refusal refusal, base::Reason why) {
+        why_ = std::move(why.text);
+        return {refusal, why_, why.cause};
     }
 
     const Options& options_;

@@ -44,10 +44,10 @@ Refused why_not_relay(const std::string& member, const Transit& transit) {
                                 ? (!view.reply_to.empty() || has_job_tag(transit.body, view)) &&
                                       is_enforced(ConfinementCheck::direct_notice)
                                 : is_enforced(ConfinementCheck::relayed_envelope);
-    return is_refused ? Refused(member +
-                                " is confined, so its router must be of Jetway 0.4.0 or later, and "
-                                "encrypt from end to end")
-                      : std::nullopt;
+    return is_refused
+               ? Refused({member + " is confined, so its router must encrypt from end to end",
+                          base::cause::confined})
+               : std::nullopt;
 }
 
 }  // namespace
@@ -69,7 +69,8 @@ std::string confine_catalog(envelope::Catalog& catalog, const envelope::Limits& 
     const auto clear_policy = [&](envelope::CatalogService& entry) {
         if (!entry.policy.empty() && is_enforced(ConfinementCheck::policies)) {
             why = envelope::beyond_limits(catalog.machine_id, limits, "set the policy of",
-                                          entry.service.name);
+                                          entry.service.name)
+                      .text;
             entry.policy.clear();
             entry.policy_revision = 0;
         }
@@ -78,7 +79,8 @@ std::string confine_catalog(envelope::Catalog& catalog, const envelope::Limits& 
         const bool is_beyond =
             !limits.may_offer(entry.service.name) && is_enforced(ConfinementCheck::services);
         if (is_beyond) {
-            why = envelope::beyond_limits(catalog.machine_id, limits, "offer", entry.service.name);
+            why = envelope::beyond_limits(catalog.machine_id, limits, "offer", entry.service.name)
+                      .text;
         }
         return is_beyond;
     };
@@ -146,8 +148,10 @@ Refused why_no_hairpin(const Options& options, const envelope::EnvelopeView& req
     const std::string_view receiver = envelope::split_address(request.reply_to).service;
     return limits->may_call(receiver)
                ? std::nullopt
-               : Refused("replyTo: " + envelope::beyond_limits(machine, *limits, "call", receiver) +
-                         "; the request has not run");
+               : Refused({"replyTo: " +
+                              envelope::beyond_limits(machine, *limits, "call", receiver).text +
+                              "; the request has not run",
+                          base::cause::confined});
 }
 
 void Confinement::on_sent(const Transit& transit) {
@@ -234,7 +238,7 @@ Refused Confinement::why_not_take(const Connection& from, const Transit& transit
     if (is_hairpin_of(view, member) && is_enforced(reply_to)) {
         if (const envelope::Address to = envelope::split_address(view.reply_to);
             to.machine != member && !limits.may_call(to.service)) {
-            return "replyTo: " + envelope::beyond_limits(member, limits, "call", to.service);
+            return about_reply_to(envelope::beyond_limits(member, limits, "call", to.service));
         }
     }
     const std::string_view service = envelope::split_address(view.destination).service;
@@ -243,7 +247,8 @@ Refused Confinement::why_not_take(const Connection& from, const Transit& transit
                                     ? !is_enforced(router_request)
                                     : allows_notice(member, limits, view) || !is_enforced(notice);
         return is_allowed ? std::nullopt
-                          : Refused(member + " is confined, so it may not ask other routers");
+                          : Refused({member + " is confined, so it may not ask other routers",
+                                     base::cause::confined_question});
     }
     const bool is_allowed =
         (view.is_answer() ? is_asked(member, transit, farm) || !is_enforced(answer)

@@ -3,7 +3,7 @@
 //
 // A relay passes on only the member's tunnels and its notices about direct links. So everything else
 // arrives on a connection of its own, where the last router sees the certificate and knows what it has
-// asked. An older router refuses that certificate, and so gets nothing.
+// asked.
 //
 // Left to AccessRules, which know the same limits: the service that a rule or a capability chooses,
 // the service in `source`, and the services of protected streams.

@@ -11,17 +11,18 @@ namespace {
 
 using Outcome = Decision::Outcome;
 
-Decision refused(Refusal refusal, std::string_view message) {
+Decision refused(Refusal refusal, std::string_view message, const char* cause = "") {
     Decision decision;
     decision.refusal = refusal;
     decision.message = message;
+    decision.cause = cause;
     return decision;
 }
 
 // Refuses an envelope because its destination is unknown or malformed.
-Decision unknown(std::string_view text, std::string_view message) {
+Decision unknown(std::string_view text, std::string_view message, const char* cause = "") {
     return envelope::valid_address(text)
-               ? refused(Refusal::no_route, message)
+               ? refused(Refusal::no_route, message, cause)
                : refused(Refusal::bad_envelope,
                          "`destination` must be `service`, `service@machine`, `service@*`, "
                          "`service@**` or `?capability`");
@@ -292,7 +293,7 @@ const MachineEntry* Decider::open_machine(const ServiceEntry& service, std::uint
 Decision Decider::on_the_way(const MachineEntry* machine, std::string_view text) const {
     if (machine == nullptr || !machine->reachable()) {
         if (machine == nullptr || !machine->awaited) {
-            return unknown(text, not_reached);
+            return unknown(text, not_reached, base::cause::unreachable);
         }
         Decision decision;
         decision.outcome = Outcome::waits;
@@ -344,7 +345,8 @@ Decision Decider::here(const Destination& to, std::string_view text, bool may_re
     if (name.starts_with(envelope::client_prefix)) {
         const Connection* taker = connections_.find_client(name);
         return taker != nullptr ? delivered(taker->terminal.id(), 0)
-                                : refused(Refusal::no_route, "that connection is gone");
+                                : refused(Refusal::no_route, "that connection is gone",
+                                          base::cause::caller_gone);
     }
     if (may_rebind) {
         return among_machines(to, text, true, turns);
@@ -366,7 +368,7 @@ Decision Decider::for_stream(const Destination& to, std::string_view text, Takes
     }
     const bool named = !to.address.machine.empty();
     if (named && (to.machine == nullptr || !to.machine->takes_streams())) {
-        return refused(Refusal::no_route, not_reached);
+        return refused(Refusal::no_route, not_reached, base::cause::unreachable);
     }
     std::vector<services::Candidate> among;
     std::vector<std::uint32_t> offers;  // those of `among`
@@ -443,12 +445,7 @@ Decision Decider::for_stream(const Destinations& destinations, std::string_view 
 }
 
 Refused Decider::why_unsupported(const Destination& to, const Decision& decision) const {
-    const bool is_streamed = !envelope_->stream.empty();
-    if (decision.outcome == Outcome::forwarded && !decision.machine->knows_calls()) {
-        return "the router of " + decision.machine->name + " is too old for " +
-               (is_streamed ? "streamed calls" : "`service@**`");
-    }
-    if (!is_streamed) {
+    if (envelope_->stream.empty()) {
         return std::nullopt;
     }
     if (to.address.everywhere()) {
@@ -456,7 +453,7 @@ Refused Decider::why_unsupported(const Destination& to, const Decision& decision
     }
     if (decision.outcome == Outcome::delivered &&
         !connections_.find(decision.terminal)->knows_calls) {
-        return "the client library of this service is too old for streamed calls";
+        return "the client of this service takes no streamed calls";
     }
     if (decision.outcome == Outcome::asked || decision.outcome == Outcome::echo ||
         decision.outcome == Outcome::router) {

@@ -33,6 +33,7 @@ struct Decision {
     Refusal refusal = Refusal::no_route;
     std::uint32_t offer = 0;  // for `connected`: its index in the service's offers
     std::string_view message;
+    const char* cause = "";  // see base/cause.h
     // The instance among those of the mesh, and among those here. The policy `nearest` has neither.
     Pick pick{};
     Pick pick_here{};

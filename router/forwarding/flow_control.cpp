@@ -124,7 +124,7 @@ void FlowControl::on_progress(Congestion& congestion, const QueueState& state, b
     }
     if (now >= congestion.repeated + options_.hold_timeout / 2) {
         congestion.repeated = now;
-        if (state.has_headroom) {  // libraries before 0.5.0 expect RESUME within that timeout
+        if (state.has_headroom) {  // a client without `backlog` expects RESUME within that timeout
             senders_.end_for_older(congestion.reason, now);
         }
         senders_.repeat(congestion.reason, now);

@@ -70,7 +70,6 @@ void Forwarder::on_envelope(Connection& from, const envelope::Frame& frame, base
         transit.trust = Trust::link;
         transit.pin = frame.pin;
         std::shared_ptr<base::Bytes> sampled;
-        // An older router on the way clears the flag.
         if (calls_.tracer().is_on() &&
             ((frame.flags & flag::sampled) != 0 || frame.pin == options_.machine)) {
             begin_span(calls_.tracer(), transit, nullptr, options_.terminal.max_frame, sampled,
@@ -99,7 +98,7 @@ void Forwarder::on_envelope(Connection& from, const envelope::Frame& frame, base
 bool Forwarder::pass(Transit& transit, const std::optional<AddressCheck::Wrong>& wrong,
                      base::Instant now) {
     if (wrong) {
-        refuser_.refuse(transit, wrong->refusal, wrong->why, now);
+        refuser_.refuse(transit, wrong->refusal, wrong->why, now, wrong->cause);
         if (transit.origin == Origin::service && !transit.view.in_reply_to.empty()) {
             const std::string service(envelope::split_address(transit.view.source).service);
             if (!calls_.farm().on_forbidden_answer(transit, wrong->why, now) &&
@@ -343,7 +342,7 @@ void Forwarder::follow_pin(Transit& transit, Refusal otherwise, std::string_view
     } else if (transit.reroutable()) {
         bind_again(transit, now);
     } else if (parse(transit, now) && !wait_for_return(transit, otherwise, now)) {
-        refuser_.refuse(transit, otherwise, message, now);
+        refuser_.refuse(transit, otherwise, message, now, base::cause::unreachable);
     }
 }
 
@@ -424,7 +423,7 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
     }
     if (!transit.view.stream.empty() || to.address.every_instance()) {
         if (const Refused why = decider(transit.view, now).why_unsupported(to, decision)) {
-            return refuser_.refuse(transit, Refusal::unsupported, *why, now);
+            return refuser_.refuse(transit, Refusal::unsupported, why->text, now);
         }
     }
     note_choice(transit.view, to, decision, transit.dry(), now);
@@ -470,7 +469,7 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
                            : to.service->policy->breaker.on() ? Lack::instance
                                                               : Lack::listed_instance;
             if (!wait_for_return(transit, decision.refusal, now)) {
-                refuser_.refuse(transit, decision.refusal, decision.message, now);
+                refuser_.refuse(transit, decision.refusal, decision.message, now, decision.cause);
             }
             break;
         case Decision::Outcome::connected:
@@ -519,7 +518,9 @@ bool Forwarder::pass_to_confined(Transit& transit, base::Instant now) {
             transit.is_protected || (!transit.dry() && !envelope::is_direct_notice(transit.view));
         why = why_no_hairpin(options_, transit.view, transit.pin);
     } else if (!transit.view.is_answer() && !transit.dry()) {
-        why = std::string(transit.pin) + " is confined, so its callers need Jetway 0.4.0 or later";
+        why = {
+            std::string(transit.pin) + " is confined, so its callers must encrypt from end to end",
+            base::cause::confined};
     }
     if (why) {
         refuser_.deny(transit, *why, now);
@@ -625,7 +626,7 @@ Neighbour* Forwarder::tunnel_for(Transit& transit, base::Instant now) {
     }
     if (parse(transit, now)) {
         const base::Error& why = tunnel.error();
-        why.code == "forbidden" ? refuser_.deny(transit, why.detail, now)
+        why.code == "forbidden" ? refuser_.deny(transit, {why.detail, why.cause.code}, now)
                                 : refuser_.refuse(transit, Refusal::no_route, why.detail, now);
     }
     return nullptr;

@@ -316,7 +316,7 @@ private:
     bool wait_for_return(Transit& transit, Refusal refusal, base::Instant now);
     void send_job(Transit& job, const MachineEntry& machine, TerminalId worker,
                   base::Instant now) override;
-    void refuse_job(Transit& job, Refusal refusal, std::string_view why,
+    void refuse_job(Transit& job, Refusal refusal, const base::Reason& why,
                     base::Instant now) override;
     void drop_job(const Transit& job, Refusal refusal, base::Instant now) override;
     Receiver choose_receiver(Transit& answer, base::Instant now) override;

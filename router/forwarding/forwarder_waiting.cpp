@@ -158,7 +158,7 @@ void Forwarder::on_deadline(base::Instant now) {
                         ? Refusal::no_route
                         : Refusal::no_instance,
                     "the service has no instance, and none has come while the call could `wait`",
-                    now);
+                    now, base::cause::waited_in_vain);
             } else if (transit.lack == Lack::instance) {
                 refuser_.refuse(transit, Refusal::no_instance, "no instance could take it in time",
                                 now);
@@ -261,8 +261,9 @@ void Forwarder::send_job(Transit& job, const MachineEntry& machine, TerminalId w
     });
 }
 
-void Forwarder::refuse_job(Transit& job, Refusal refusal, std::string_view why, base::Instant now) {
-    end_wait(job.arrived, now, [&] { refuser_.refuse(job, refusal, why, now); });
+void Forwarder::refuse_job(Transit& job, Refusal refusal, const base::Reason& why,
+                           base::Instant now) {
+    end_wait(job.arrived, now, [&] { refuser_.refuse(job, refusal, why.text, now, why.cause); });
 }
 
 void Forwarder::drop_job(const Transit& job, Refusal refusal, base::Instant now) {

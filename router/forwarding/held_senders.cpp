@@ -80,7 +80,7 @@ void HeldSenders::set_paused(Sender sender, Held& held, bool is_paused) {
     }
 }
 
-// An idle sender may be an older one that waits for RESUME. So beside such a sender, the others get
+// An idle sender may take no allowances, and wait for RESUME. So beside such a sender, the others get
 // only half of the room, and the queue drains.
 void HeldSenders::allow(HoldReason reason, std::size_t bytes, base::Instant now) {
     std::size_t all = 0;
@@ -150,7 +150,7 @@ void HeldSenders::end(HoldReason reason, base::Instant now) {
               now);
 }
 
-// An idle link may lead to an older router or library.
+// An idle link may lead to a client that takes no allowances.
 void HeldSenders::end_for_older(HoldReason reason, base::Instant now) {
     for (auto& [sender, held] : senders_) {
         for (auto& [address, hold] : held.addresses) {

@@ -19,7 +19,7 @@ std::string group_of(std::string_view name) {
 }  // namespace
 
 void RefusalLog::note(Refusal code, std::string_view destination, std::string_view source,
-                      std::string_view terminal, std::string_view why, base::Instant now,
+                      std::string_view terminal, const base::Reason& why, base::Instant now,
                       std::uint64_t count) {
     Key key{code,
             group_of(base::utf8_prefix(envelope::split_address(destination).service, longest)),
@@ -40,7 +40,8 @@ void RefusalLog::note(Refusal code, std::string_view destination, std::string_vi
     row.destination = base::utf8_prefix(destination, longest);
     row.source = base::utf8_prefix(source, longest);
     row.terminal = terminal;
-    row.why = why;
+    row.why = why.text;
+    row.cause = base::Cause::of(why.cause);
     row.last = now;
     row.count += count;
     if (report_at_ == base::never) {

@@ -12,6 +12,7 @@
 #include <tuple>
 #include <vector>
 
+#include "base/cause.h"
 #include "base/report.h"
 #include "base/time.h"
 #include "router/connections/counters.h"
@@ -32,6 +33,7 @@ public:
         std::string source;    // empty if it could not be read
         std::string terminal;  // where it came in; empty if it was made here
         std::string why;
+        base::Cause cause;
         std::uint64_t count = 0;
         base::Instant first{};
         base::Instant last{};
@@ -39,7 +41,7 @@ public:
 
     // Cuts `destination` and `source` to the greatest length of an address.
     void note(Refusal code, std::string_view destination, std::string_view source,
-              std::string_view terminal, std::string_view why, base::Instant now,
+              std::string_view terminal, const base::Reason& why, base::Instant now,
               std::uint64_t count = 1);
 
     // All rows, the latest first.

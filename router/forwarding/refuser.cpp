@@ -102,17 +102,17 @@ void Refuser::say_whether_run(const Transit& transit, envelope::ErrorFields& err
     error.is_not_run = transit.is_unseen() && error.code != "link-lost";
 }
 
-void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, std::string_view message,
+void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, base::Reason why,
                      std::string_view at, base::Instant now) {
     transit.parse();
     const bool is_job = transit.is_job();
-    if (is_job && calls_.farm().absorbs(transit, refusal, message, now)) {
+    if (is_job && calls_.farm().absorbs(transit, refusal, why.text, now)) {
         return drop(refusal);
     }
     // If the envelope was taken back from a dead link, it may have arrived. So don't tell the
     // sender that it hasn't.
     if (transit.is_possible_duplicate() && says_not_arrived(refusal_code(refusal))) {
-        message =
+        why =
             refusal == Refusal::hop_limit
                 ? "the link it was sent on died, and within the hop limit no other way leads "
                   "there; it may have arrived"
@@ -120,7 +120,7 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, std::strin
         refusal = Refusal::link_lost;
     }
     ++counters_.refused[static_cast<std::size_t>(refusal)];
-    const bool is_in_flow = delivery_.absorbs(transit, refusal, message, now);
+    const bool is_in_flow = delivery_.absorbs(transit, refusal, why.text, now);
     Connection* from = connections_.find(transit.from);
     if (from != nullptr) {
         ++from->terminal.counters().refused;
@@ -134,12 +134,12 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, std::strin
         ++counters_.dropped_own;
     }
     if (!transit.span.empty()) {
-        calls_.tracer().end(span_of(transit, "refuse").fail(refusal_code(refusal), message), now);
+        calls_.tracer().end(span_of(transit, "refuse").fail(refusal_code(refusal), why.text), now);
     }
     if (!transit.dry()) {  // a refused `ping` or `trace` isn't worth a log entry
         calls_.on_refused(view, refusal);
         record_.log().note(refusal, view.destination, view.source,
-                           from != nullptr ? std::string_view(from->terminal.name()) : "", message,
+                           from != nullptr ? std::string_view(from->terminal.name()) : "", why,
                            now);
     }
     if (ground == Ground::access_rule && transit.trust == Trust::link && !view.error.empty() &&
@@ -152,10 +152,11 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, std::strin
     envelope::ErrorFields error{
         .code = std::string(refusal_code(refusal)),
         .message = refusal == Refusal::no_route || refusal == Refusal::link_lost
-                       ? machines_.explain_address(message, view.destination, now)
-                       : std::string(message),
+                       ? machines_.explain_address(why.text, view.destination, now)
+                       : why.text,
         .at = std::string(at),
-        .destination = std::string(base::utf8_prefix(view.destination, envelope::max_address))};
+        .destination = std::string(base::utf8_prefix(view.destination, envelope::max_address)),
+        .cause = std::string(why.cause)};
     say_whether_run(transit, error, now);
     if (!is_job && (refusal == Refusal::no_route || refusal == Refusal::no_instance)) {
         delivery_.suggest_wait(transit, error);

@@ -50,16 +50,17 @@ public:
     }
 
     void refuse(const Transit& transit, Refusal refusal, std::string_view message,
-                base::Instant now) {
-        refuse(transit, refusal, Ground::other, message, options_.machine, now);
+                base::Instant now, std::string_view cause = {}) {
+        refuse(transit, refusal, Ground::other, {std::string(message), cause}, options_.machine,
+               now);
     }
     // Refuses it as `forbidden` by an access rule. The error goes to its `source`.
-    void deny(const Transit& transit, std::string_view message, base::Instant now) {
-        refuse(transit, Refusal::forbidden, Ground::access_rule, message, options_.machine, now);
+    void deny(const Transit& transit, const base::Reason& why, base::Instant now) {
+        refuse(transit, Refusal::forbidden, Ground::access_rule, why, options_.machine, now);
     }
     // Refuses a message with the reason for which another router has closed its flow.
     void refuse_for(const Transit& message, const envelope::ErrorFields& why, base::Instant now) {
-        refuse(message, refusal_of(why.code), Ground::other, why.message, why.at, now);
+        refuse(message, refusal_of(why.code), Ground::other, {why.message, why.cause}, why.at, now);
     }
     // Sends the error for a message that another router has refused in its flow, and has counted.
     void send_error(const Transit& message, envelope::ErrorFields error, bool is_sender_told,
@@ -83,7 +84,7 @@ public:
 private:
     enum class Ground : std::uint8_t { access_rule, other };
 
-    void refuse(Transit transit, Refusal refusal, Ground ground, std::string_view message,
+    void refuse(Transit transit, Refusal refusal, Ground ground, base::Reason why,
                 std::string_view at, base::Instant now);
     void send_error(const Transit& transit, std::string_view to, const envelope::ErrorFields& error,
                     bool may_tell_sender, base::Instant now);

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <set>
 
-#include "base/released_sentences.h"
 #include "envelope/call_id.h"
 #include "envelope/packer.h"
 
@@ -22,8 +21,7 @@ bool is_given_up(const envelope::ErrorFields& error, bool is_attached, bool is_s
     if (error.has_begun) {
         return error.cause == base::cause::given_up;
     }
-    return error.code == "failed" ? base::is_old_given_up(error.message)
-                                  : error.code == "no-instance" && !is_attached;
+    return error.code == "no-instance" && !is_attached;
 }
 
 constexpr const char* given_up_text = "its worker gave it up at shutdown";

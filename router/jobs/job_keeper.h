@@ -56,7 +56,7 @@ public:
     struct Announced {
         std::string machine;
         JobId attempt = 0;
-        std::string service;  // empty from an older router
+        std::string service;
         bool is_coming = false;
         GrantNumber grant = 0;
     };

@@ -13,7 +13,6 @@ constexpr std::size_t note_batch_bytes = 3'000;
 constexpr base::Duration confirmation_delay = std::chrono::milliseconds(10);
 constexpr std::size_t predecessors_max = 16;
 
-constexpr std::size_t slow_link_bytes_per_ms = 64;
 constexpr std::size_t tunnel_bytes_min = std::size_t{256} << 10U;
 
 // No job waits for these notes.
@@ -65,18 +64,12 @@ bool JobPeers::is_cut_off_from(std::string_view address) const {
 
 // A tunnel has flow control from end to end, so large envelopes don't pile up at a relay. Routers with
 // direct links have the certificates for it.
-Transfer JobPeers::begin_transfer(Transit& transit, const MachineEntry& to, std::size_t bytes,
-                                  std::uint32_t earlier_tries, base::Instant now) const {
+void JobPeers::choose_carriage(Transit& transit, const MachineEntry& to,
+                               std::uint32_t earlier_tries) const {
     const bool prefers_tunnel = transit.body.size() > tunnel_bytes_min && earlier_tries % 3 != 2 &&
                                 options_.direct_links && to.catalog != nullptr &&
-                                to.catalog->direct && to.catalog->transfers;
+                                to.catalog->direct;
     transit.job.carriage = prefers_tunnel ? Carriage::kept_for_tunnel : Carriage::kept;
-    if (to.hops <= 1 || to.direct != 0 || transit.is_protected || bytes < FairQueue::large ||
-        !table_.has_silent_relay()) {
-        return {};
-    }
-    return Transfer(now + std::chrono::milliseconds(bytes / slow_link_bytes_per_ms) *
-                              (1U << std::min(earlier_tries, 3U)));
 }
 
 void JobPeers::post(const JobPeer& to, JobNote note, base::Instant now) {

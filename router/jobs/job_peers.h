@@ -69,9 +69,9 @@ public:
     // This process has just resumed, so the silence of other routers says nothing.
     void on_paused(base::Instant now) { paused_at_ = now; }
     base::Instant paused_at() const { return paused_at_; }
-    // Call it for a tagged job or answer that leaves for another machine. `bytes` may be ahead of it.
-    Transfer begin_transfer(Transit& transit, const MachineEntry& to, std::size_t bytes,
-                            std::uint32_t earlier_tries, base::Instant now) const;
+    // Call it for a tagged job or answer that leaves for another machine.
+    void choose_carriage(Transit& transit, const MachineEntry& to,
+                         std::uint32_t earlier_tries) const;
     // True if the client's queue takes so many bytes.
     bool has_room(const Connection& client, std::size_t bytes) const {
         const std::size_t queued = client.terminal.output().size();

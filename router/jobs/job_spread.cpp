@@ -77,7 +77,7 @@ base::Instant JobSpread::wait_until(std::string_view machine, double load,
     for (const Candidate& other : others) {
         Machine& state = state_of(other.machine);
         const std::size_t jobs = state.own_jobs + state.others(now);
-        // A machine that has not been heard may be larger. An older router tells no slots, so its share is 0.
+        // A machine that has not been heard may be larger.
         const std::size_t slots =
             state.reported_until == base::Instant{} ? 4 * own_slots : state.slots;
         const auto share =

@@ -16,7 +16,7 @@ namespace jetway::router {
 
 // Names a job, or one attempt at it. It can't be guessed, and is never 0.
 using JobId = std::uint64_t;
-// Names a reserved slot at its worker's router. It is 0 if either router is older than 0.5.0.
+// Names a reserved slot at its worker's router. It is 0 if the job has none.
 using GrantNumber = std::uint64_t;
 
 struct JobTicket {
@@ -97,7 +97,7 @@ struct JobNote {
     std::uint64_t owner_incarnation = 0;                         // in replies
     std::string text{};                                          // a machine, or a reason
     std::optional<std::pair<JobTicket, JobRequest>> searched{};  // for `search`
-    std::optional<std::uint64_t> running_ms{};                   // not from routers before 0.5.0
+    std::optional<std::uint64_t> running_ms{};
     GrantNumber grant = 0;                                       // from the owner
     std::size_t padding = 0;                                     // makes a `query` a probe
 };

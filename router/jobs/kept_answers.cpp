@@ -141,7 +141,6 @@ void KeptAnswers::advance(KeptAnswer& answer, base::Instant now) {
 bool KeptAnswers::has_receiver(KeptAnswer& answer, Transit& transit, base::Instant now) {
     if (answer.machine.empty() || peers_.is_sound(answer.machine)) {
         if (std::exchange(answer.cut_off_since, base::never) != base::never) {
-            answer.transfer.on_route_suspect();
             answer.is_caller_absent = false;
             if (answer.body->size() < FairQueue::large) {  // it costs no more than a query
                 answer.send_at = std::min(answer.send_at, now + JobPeers::beat_interval / 2);
@@ -184,8 +183,7 @@ bool KeptAnswers::is_released(KeptAnswer& answer, const Transit& transit, base::
     using enum KeptAnswer::Release;
     if (answer.release == if_several && !answer.may_have_arrived) {
         const ServiceEntry* service = peers_.table().service(transit.view.destination);
-        if ((service != nullptr && service->is_on_several_machines()) ||
-            !peers_.table().machine(answer.machine)->owns_jobs()) {
+        if (service != nullptr && service->is_on_several_machines()) {
             answer.release = needed;
         }
     }
@@ -238,11 +236,11 @@ void KeptAnswers::send(KeptAnswer& answer, Transit& transit, base::Instant now) 
         return gate_.deliver(transit, answer.tag, std::exchange(answer.terminal, 0), now);
     }
     std::shared_ptr<base::Bytes> tagged;
-    if (machine.owns_jobs() &&
-        transit.body.size() + job_tag_bytes_max <= peers_.options().terminal.max_frame) {
+    if (transit.body.size() + job_tag_bytes_max <= peers_.options().terminal.max_frame) {
         tagged = std::make_shared<base::Bytes>(with_tag(transit.body, transit.view, answer.tag));
         transit.set_body(tagged);
-        answer.transfer = peers_.begin_transfer(transit, machine, bytes_, answer.tries - 1, now);
+        answer.transfer = {};
+        peers_.choose_carriage(transit, machine, answer.tries - 1);
     } else {  // nobody will confirm it
         transit.flags |= answer.tries > 1 ? envelope::flag::possible_duplicate : 0;
         peers_.post({peers_.options().machine}, {JobNote::Verb::received, answer.tag.answer}, now);

@@ -61,17 +61,12 @@ void announce(const SentAttempt& attempt, JobPeers& peers, base::Instant now) {
                now);
 }
 
-bool is_overdue(const SentAttempt& attempt, const OwnedJob& job, const RouteTable& table,
-                base::Instant now) {
-    const MachineEntry* machine = table.machine(attempt.machine);
-    const bool is_older = machine != nullptr && !machine->reports_transfers();
+bool is_overdue(const SentAttempt& attempt, const OwnedJob& job, base::Instant now) {
     // Queries and reports can wait for long in a busy tunnel, while announce() keeps the slot.
-    if (attempt.request.is_protected && !is_older && now - job.sent_at >= 2 * overdue_time) {
+    if (attempt.request.is_protected && now - job.sent_at >= 2 * overdue_time) {
         return false;
     }
-    return attempt.heard_at == job.sent_at
-               ? now - job.sent_at >= overdue_time / 2
-               : attempt.is_in_transit && is_older && now - job.sent_at >= overdue_time;
+    return attempt.heard_at == job.sent_at && now - job.sent_at >= overdue_time / 2;
 }
 
 // The answer of such a machine would be refused. Its roles are known only with its catalog.
@@ -157,9 +152,8 @@ void OwnedJobs::begin_transfer(Transit& job, JobId id, const MachineEntry& machi
     const OwnedJob& owned = jobs_.at(attempt.ticket.job);
     attempt.is_in_transit = body_size_of(owned) > large_job_bytes;
     transfer_times_.on_job_sent(machine.name, body_size_of(owned), now);
-    attempt.transfer =
-        peers_.begin_transfer(job, machine, bytes_.of(attempt.request.service),
-                              static_cast<std::uint32_t>(owned.unreached.size()), now);
+    attempt.transfer = {};
+    peers_.choose_carriage(job, machine, static_cast<std::uint32_t>(owned.unreached.size()));
     if (body_size_of(owned) >= announced_bytes_min) {  // a later query could wait behind it
         announce(attempt, peers_, now);
         peers_.flush(now);
@@ -522,16 +516,13 @@ base::Instant OwnedJobs::review(bool is_beat, base::Instant now) {
             now - job.sent_at >= JobPeers::beat_interval / 2) {
             announce(attempt, peers_, now);
         }
-        if (attempt.ticket.grant == 0 && is_overdue(attempt, job, peers_.table(), now)) {
+        if (attempt.ticket.grant == 0 && is_overdue(attempt, job, now)) {
             overdue_at_.insert(attempt.machine);
         }
         if (!job.is_cancelled && !has_caller(job, now)) {
             this->cancel(attempt.ticket.job, now);
         } else if (is_beat) {
             post(attempt, job.is_cancelled ? JobNote::Verb::cancel : query, now);
-        }
-        if (!peers_.is_sound(attempt.machine)) {
-            attempt.transfer.on_route_suspect();
         }
         if (now - attempt.heard_at < JobPeers::absence_max && seems_offline(attempt, job)) {
             attempt.excused_at = now;

@@ -14,22 +14,16 @@ public:
     // Every router that carries it says so within this time.
     static constexpr base::Duration report_timeout = std::chrono::milliseconds(1'900);
 
-    Transfer() = default;
-    // Until then, it may wait at a relay that is too old to report it.
-    explicit Transfer(base::Instant unreported_until) : unreported_until_(unreported_until) {}
-
     void on_carried() { absent_since_ = base::never; }
-    void on_dropped() { absent_since_ = unreported_until_ = base::Instant::min(); }
-    void on_route_suspect() { unreported_until_ = base::Instant::min(); }
+    void on_dropped() { absent_since_ = base::Instant::min(); }
     // Returns true if it is lost.
     bool on_absent(base::Instant now) {
         absent_since_ = std::min(absent_since_, now);
-        return now >= std::max(absent_since_ + report_timeout, unreported_until_);
+        return now >= absent_since_ + report_timeout;
     }
 
 private:
     base::Instant absent_since_ = base::never;
-    base::Instant unreported_until_ = base::Instant::min();
 };
 
 }  // namespace jetway::router

@@ -25,7 +25,7 @@ void ConnectionLimits::on_accepted(Connection& connection, base::Instant now) {
     }
     if (const Refused why = places_.why_not(connection.owner, claim, options_.terminals,
                                             options_.are_terminals_bound_by_files)) {
-        refuse(connection, "terminals", *why, now);
+        refuse(connection, "terminals", why->text, now);
     } else {
         places_.take(connection.terminal.id(), connection.owner, claim);
     }
@@ -35,7 +35,7 @@ bool ConnectionLimits::allows_dialled(const std::string& owner, base::Instant no
     const Refused full = places_.why_not(owner, Places::Claim::neighbour, options_.terminals,
                                          options_.are_terminals_bound_by_files);
     if (full) {
-        note("terminals", owner, *full, now);
+        note("terminals", owner, full->text, now);
     }
     return !full;
 }
@@ -57,7 +57,7 @@ bool ConnectionLimits::allows_router(Connection& connection, const std::string& 
                        : places_.why_not(connection.owner, Places::Claim::everybody,
                                          options_.terminals, options_.are_terminals_bound_by_files);
     if (full) {
-        refuse(connection, "terminals", *full, now);
+        refuse(connection, "terminals", full->text, now);
     }
     return !full;
 }

@@ -78,9 +78,10 @@ void MeshRecords::on_frame(Connection& connection, base::ByteView body, base::In
     }
 }
 
-void MeshRecords::refuse(Connection& from, const std::string& why, base::Instant now) {
+void MeshRecords::refuse(Connection& from, const std::string& why, base::Instant now,
+                         const base::Cause& cause) {
     from.refused_records.allow(refused_records_per_second, now);
-    of_.limits.note("records", from.terminal.peer_machine(), why, now);
+    of_.limits.note("records", from.terminal.peer_machine(), why, now, cause);
 }
 
 void MeshRecords::set_keys(RecordKeys keys) {
@@ -343,7 +344,7 @@ void MeshRecords::verify_waiting(base::Instant now) {
         if (const base::Result<bool> added = revocations_.add(revocation); added) {
             enforce(revocation, now);
         } else {
-            refuse(*from, added.error().detail, now);
+            refuse(*from, added.error().detail, now, added.error().cause);
         }
     }
     if (revocations_.digest() != before) {
@@ -443,7 +444,7 @@ bool MeshRecords::refuse_if_revoked(Connection& connection, base::Instant now) {
     expire_revocations(now);
     const PeerCertificate certificate = connection.arrival.certificate();
     if (const envelope::Revocation* revocation = revocations_.find(certificate)) {
-        // A revoked router of an earlier release dials every second, and would fill the event ring.
+        // A revoked machine that keeps dialling would fill the event ring.
         if (++refusals_ <= refusals_reported_in_full ||
             repeated_events_.note(certificate.key, {}, now)) {
             peering_.expel(connection, *revocation, now);

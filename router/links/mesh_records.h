@@ -93,7 +93,8 @@ private:
     void take_document(Connection& from, base::ByteView packed, base::Instant now);
     void take_policy(Connection& from, const envelope::PolicyRecord& record, base::Instant now);
     void take_member(const envelope::MemberRecord& record, base::Instant now);
-    void refuse(Connection& from, const std::string& why, base::Instant now);
+    void refuse(Connection& from, const std::string& why, base::Instant now,
+                const base::Cause& cause = {});
     void review_policies_of(std::string_view author);
 
     Peering::Shared of_;

@@ -40,16 +40,16 @@ std::vector<OwnedEnvelope> Neighbour::take_back(const FairQueue::Filter& is_want
     return taken;
 }
 
-Neighbour& NeighbourTable::add(std::string machine, base::Bytes session, bool takes_pieces) {
+Neighbour& NeighbourTable::add(std::string machine, base::Bytes session) {
     ensure(to(machine) == nullptr, "one link to a machine");
-    Neighbour& neighbour = add_slot(std::move(machine), std::move(session), takes_pieces);
+    Neighbour& neighbour = add_slot(std::move(machine), std::move(session));
     by_machine_.emplace(neighbour.machine, neighbour.id);
     return neighbour;
 }
 
 // A tunnel is never resumed, so its session needs no id of its own.
 Neighbour& NeighbourTable::add_tunnel(std::string machine) {
-    Neighbour& tunnel = add_slot(std::move(machine), base::Bytes(1), true);
+    Neighbour& tunnel = add_slot(std::move(machine), base::Bytes(1));
     tunnel.kind = LinkKind::tunnel;
     tunnels_.emplace(tunnel.machine, tunnel.id);
     return tunnel;
@@ -57,7 +57,7 @@ Neighbour& NeighbourTable::add_tunnel(std::string machine) {
 
 Neighbour& NeighbourTable::add_direct(std::string machine) {
     ensure(direct_to(machine) == nullptr, "one direct link to a machine");
-    Neighbour& link = add_slot(std::move(machine), base::Bytes(1), true);
+    Neighbour& link = add_slot(std::move(machine), base::Bytes(1));
     link.kind = LinkKind::direct;
     directs_.emplace(link.machine, link.id);
     return link;
@@ -87,11 +87,11 @@ std::vector<LinkId> NeighbourTable::tunnels(std::string_view machine) const {
     return ids;
 }
 
-Neighbour& NeighbourTable::add_slot(std::string machine, base::Bytes session, bool takes_pieces) {
+Neighbour& NeighbourTable::add_slot(std::string machine, base::Bytes session) {
     Neighbour& neighbour = all_.add([&](LinkId id) {
         auto fresh = std::make_unique<Neighbour>();
         fresh->id = id;
-        fresh->session = terminal::LinkSession(std::move(session), takes_pieces);
+        fresh->session = terminal::LinkSession(std::move(session));
         return fresh;
     });
     neighbour.machine = std::move(machine);

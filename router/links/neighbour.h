@@ -40,8 +40,6 @@ struct Neighbour {
     std::string name;                // of the terminal
     bool dialled_by_us = false;      // we dialled the link, and are the first to redial it
     std::uint32_t max_frame = 0;     // the longest frame that the peer accepts; 0 if unknown
-    bool catalog_parts = false;      // it understands long catalogs in parts
-    bool catalog_patches = false;
     bool streams = false;            // it carries byte streams
     TerminalId terminal = 0;         // the connection that carries it; 0 while suspended
     TerminalId stream_terminal = 0;  // the second connection, for byte streams; 0 if there is none
@@ -54,7 +52,7 @@ struct Neighbour {
     std::uint64_t resumed = 0;         // how often it was resumed
     std::uint64_t resent = 0;          // frames that were sent again after that
     bool listed_for_ack = false;
-    bool takes_records = false;     // it understands RECORDS
+    bool takes_records = false;     // a direct link does only if it may be a last path
     PeerCertificate certificate{};  // of its last connection
     // Both routers see mutual TLS with each other. So their own protected frames need no tunnel.
     bool is_private = false;
@@ -123,7 +121,7 @@ std::string session_text(const base::Bytes& id);
 class NeighbourTable {
 public:
     // Adds a link. There must be no other link to that machine.
-    Neighbour& add(std::string machine, base::Bytes session, bool takes_pieces = false);
+    Neighbour& add(std::string machine, base::Bytes session);
     Neighbour* find(LinkId id) { return all_.find(id); }
     const Neighbour* find(LinkId id) const { return all_.find(id); }
     Neighbour* to(std::string_view machine);
@@ -177,7 +175,7 @@ public:
     }
 
 private:
-    Neighbour& add_slot(std::string machine, base::Bytes session, bool takes_pieces);
+    Neighbour& add_slot(std::string machine, base::Bytes session);
 
     Slots<Neighbour> all_;
     std::map<std::string, LinkId, std::less<>> by_machine_;

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "base/released_sentences.h"
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
 #include "router/table/availability.h"
@@ -25,6 +24,8 @@ constexpr base::Duration resume_timeout_min = std::chrono::milliseconds(500);
 constexpr base::Duration resume_dial_interval_max = std::chrono::milliseconds(250);
 
 constexpr std::string_view link_dropped = "discovery or a reload has dropped the link";
+// A router of 0.6.0 knows a routine GOODBYE only by this text.
+constexpr std::string_view deployment_changed = "the deployment has changed";
 
 // True if the link can stay. A change of what the neighbour may announce needs no new connection.
 bool same_link(const ConfiguredLink& a, const ConfiguredLink& b) {
@@ -60,12 +61,7 @@ envelope::Hello our_hello(const Options& options) {
     hello.machine_id = options.machine;
     hello.incarnation = options.incarnation;
     hello.max_frame = options.terminal.max_frame;
-    hello.catalog_parts = true;
-    hello.catalog_patches = options.gossip.knows_patches;
-    hello.streams = true;
-    hello.pieces = true;
-    hello.idle_pings = true;
-    hello.records = true;
+    hello.release = JETWAY_VERSION;
     hello.idle_ms =
         static_cast<std::uint64_t>(options.terminal.idle_interval / std::chrono::milliseconds(1));
     return hello;
@@ -373,18 +369,14 @@ void Peering::accept(Connection& connection, const envelope::Hello& hello, base:
         end_link(*lost, "session-lost", "the router there no longer has its session", now);
     }
     const std::optional<std::size_t> link = dials_.to(hello.machine_id);
-    Neighbour& neighbour =
-        neighbours_.add(hello.machine_id, session_for(connection, hello), hello.pieces);
+    Neighbour& neighbour = neighbours_.add(hello.machine_id, session_for(connection, hello));
     neighbour.incarnation = hello.incarnation;
     neighbour.name = link ? dials_.configured()[*link].name : "from-" + hello.machine_id;
     neighbour.dialled_by_us = connection.terminal.dialled();
     neighbour.max_frame = hello.max_frame;
-    neighbour.catalog_parts = hello.catalog_parts;
-    neighbour.catalog_patches = hello.catalog_patches;
     moved_.on_linked(hello);
     flaps_.on_sound(neighbour.machine, neighbour.incarnation, now);
-    neighbour.streams = hello.streams;
-    neighbour.takes_records = hello.records;
+    neighbour.streams = neighbour.takes_records = true;
     welcome(neighbour, connection, hello, now);
     ++of_.traffic.link(neighbour.machine).up;
     dials_.set_up(neighbour.machine, false, second_connection_due(neighbour, connection, now));
@@ -427,9 +419,8 @@ void Peering::resume(Neighbour& neighbour, Connection& connection, const envelop
                      base::Instant now) {
     if (Connection* old = of_.connections.find(std::exchange(neighbour.terminal, 0))) {
         constexpr std::string_view why = "the link goes on over another connection";
-        if (hello.idle_pings) {  // this HELLO may be the stale one, and GOODBYE would end the link
-            old->terminal.abandon(why);
-        }
+        old->terminal.abandon(
+            why);  // this HELLO may be the stale one, and GOODBYE would end the link
         listener_.close(*old, "duplicate", why);
     }
     std::erase(suspended_, neighbour.id);
@@ -480,7 +471,8 @@ void Peering::on_ended(const Connection& connection, base::Instant now) {
             (!stopped() || neighbour->kept_bytes() > 0)) {
             suspend(*neighbour, terminal, now);
         } else {
-            end_link(*neighbour, terminal.closing_code(), terminal.closing_message(), now);
+            end_link(*neighbour, terminal.closing_code(), terminal.closing_message(), now,
+                     terminal.closing_cause().code == base::cause::link_dropped);
         }
     } else if (neighbour != nullptr && neighbour->stream_terminal == id) {
         on_streams_ended(*neighbour, connection, now);
@@ -517,12 +509,11 @@ void Peering::suspend(Neighbour& neighbour, const terminal::Terminal& broken, ba
 }
 
 void Peering::end_link(Neighbour& neighbour, const std::string& code, const std::string& why,
-                       base::Instant now) {
+                       base::Instant now, bool is_dropped) {
     if (code == "shutdown") {
         dials_.expect_restart(neighbour.machine, now + Availability::restart_timeout);
     }
     dials_.set_down(neighbour.machine, neighbour.since, now, random_);
-    const bool is_dropped = code == "shutdown" && base::is_old_link_drop(why);
     const std::string reason = is_dropped ? std::string(link_dropped) : why;
     dials_.note_failure(neighbour.machine, {code, reason}, now);
     // Discovery replaces links as machines come and go.
@@ -677,7 +668,7 @@ void Peering::reconfigure(base::Instant now) {
         }
         dialled_.erase(connection.terminal.id());
         if (!connection.terminal.up()) {
-            listener_.close(connection, "shutdown", base::deployment_changed);
+            drop(connection);
         }
     });
     for (const ConfiguredLink& old : before) {
@@ -701,11 +692,16 @@ void Peering::redial(const std::string& machine, base::Instant now) {
     }
 }
 
+void Peering::drop(Connection& connection) {
+    connection.terminal.set_closing_cause(base::Cause::of(base::cause::link_dropped));
+    listener_.close(connection, "shutdown", deployment_changed);
+}
+
 void Peering::end_by_deployment(Neighbour& neighbour, base::Instant now) {
     if (Connection* connection = of_.connections.find(neighbour.terminal)) {
-        listener_.close(*connection, "shutdown", base::deployment_changed);
+        drop(*connection);
     } else {
-        end_link(neighbour, "shutdown", std::string(base::deployment_changed), now);
+        end_link(neighbour, "shutdown", {}, now, true);
     }
 }
 

@@ -232,7 +232,9 @@ private:
                 base::Instant now);
     void suspend(Neighbour& neighbour, const terminal::Terminal& broken, base::Instant now);
     void end_link(Neighbour& neighbour, const std::string& code, const std::string& why,
-                  base::Instant now);
+                  base::Instant now, bool is_dropped = false);
+    // Closes the connection of a link that the deployment or discovery no longer wants.
+    void drop(Connection& connection);
     void expel_forbidden(base::Instant now);
     void end_by_deployment(Neighbour& neighbour, base::Instant now);
     void send_ack(Neighbour& neighbour, base::Instant now);

@@ -9,7 +9,7 @@ namespace jetway::router {
 namespace {
 constexpr std::size_t records_frame_bytes = std::size_t{16} << 10U;
 constexpr std::size_t records_frame_overhead = 160;
-constexpr std::size_t proof_header_bytes = 5;  // in both lists of proofs
+constexpr std::size_t proof_header_bytes = 5;
 }  // namespace
 
 void RecordExchange::compare(const Neighbour& neighbour) {
@@ -26,7 +26,6 @@ void RecordExchange::on_digest(LinkId link, std::uint64_t theirs) {
     }
 }
 
-// Only routers that send a version know the mesh configuration and the roster.
 void RecordExchange::on_mesh_version(LinkId link, const envelope::MeshVersion& theirs,
                                      base::Instant now) {
     const envelope::MeshVersion ours = document_.offered();
@@ -158,7 +157,7 @@ bool RecordExchange::send_next(const Neighbour& to, Outbox& outbox, base::Instan
 
 // A small mesh configuration goes first, in a frame of its own, and then the revocations. A large
 // one goes last, in parts, so that it delays nothing else. A record is left out if it fits into no
-// frame of this neighbour, or if it is malformed: 0.2.0 would drop the whole frame.
+// frame of this neighbour, or if it is malformed.
 envelope::Records RecordExchange::take_records(Outbox& outbox, std::size_t frame_bytes_max,
                                                base::Instant now) {
     envelope::Records records;
@@ -169,7 +168,7 @@ envelope::Records RecordExchange::take_records(Outbox& outbox, std::size_t frame
     if (std::exchange(outbox.owes_document, false) && document_.offered().serial > 0) {
         outbox.document = packed_document();
         outbox.document_sent = 0;
-        if (document_.held()->text.size() <= envelope::MeshDocument::legacy_text_bytes_max &&
+        if (document_.held()->text.size() <= envelope::MeshDocument::small_text_bytes_max &&
             records_frame_overhead + outbox.document->size() <= frame_bytes_max) {
             records.mesh = *std::exchange(outbox.document, nullptr);
             return records;

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "base/released_sentences.h"
 #include "base/spelling.h"
 #include "envelope/digest.h"
 #include "envelope/revocation_expiry.h"
@@ -32,10 +31,8 @@ std::string revoked_text(const envelope::Revocation& revocation) {
     return "the certificate of " + revocation.machine + " is revoked";
 }
 
-// Routers before 0.3.0 send no cause.
 bool is_refused_as_revoked(const base::Error& why, const std::string& machine) {
-    return (why.cause.code == base::cause::revoked && why.cause.machine == machine) ||
-           base::is_old_revocation(why.detail, machine);
+    return why.cause.code == base::cause::revoked && why.cause.machine == machine;
 }
 
 bool Revocations::is_news(const envelope::Revocation& revocation) const {
@@ -48,8 +45,10 @@ base::Result<bool> Revocations::add(const envelope::Revocation& revocation) {
         return false;
     }
     if (!is_signed(revocation)) {
-        return base::Error{"forbidden", "the revocation of " + revocation.machine +
-                                            " is not signed by a CA that this router trusts"};
+        return base::Error{"forbidden",
+                           "the revocation of " + revocation.machine +
+                               " is not signed by a CA that this router trusts",
+                           base::Cause::of(base::cause::untrusted_revocation)};
     }
     restore(revocation);
     return true;

@@ -31,7 +31,6 @@ inline base::Duration next_revoked_pause(base::Duration before) {
 
 class Revocations {
 public:
-    static constexpr std::size_t size_max = 10'000;  // only at routers before 0.3.0
     // By their statements. A signature can be changed without becoming invalid, so it is no key.
     using All = std::map<base::Bytes, envelope::Revocation>;
 

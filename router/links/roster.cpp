@@ -10,8 +10,6 @@ namespace jetway::router {
 namespace {
 
 constexpr auto tombstone_seconds = static_cast<std::uint64_t>(Roster::missing_ttl.count());
-// 100 years: later than any router's start, and yet believed by a router whose clock is at 1970.
-constexpr std::uint64_t farewell_incarnation = std::uint64_t{100} * 365 * 24 * 3'600'000;
 
 }  // namespace
 
@@ -50,9 +48,6 @@ bool Roster::has_left(const envelope::MemberRecord& record) const {
 }
 
 bool Roster::refutes(const envelope::MemberRecord& record) const {
-    if (enrollment::is_ephemeral_name(record.machine)) {
-        return record.incarnation < farewell_incarnation;
-    }
     const auto tombstone = tombstones_.find(record.machine);
     return tombstone != tombstones_.end() && record.incarnation <= tombstone->second &&
            record.missing_seconds < tombstone_seconds;
@@ -162,9 +157,6 @@ void Roster::prune(base::Instant now) {
 
 std::optional<envelope::MemberRecord> Roster::find_missing(const std::string& machine,
                                                            base::Instant now) const {
-    if (enrollment::is_ephemeral_name(machine)) {
-        return envelope::MemberRecord{machine, farewell_incarnation, tombstone_seconds - 1, {}};
-    }
     const auto entry = members_.find(machine);
     if (entry == members_.end() || !entry->second.missing_since ||
         now - *entry->second.missing_since >= missing_ttl) {

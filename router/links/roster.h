@@ -9,8 +9,7 @@
 // others, it then seems to have joined again. That router corrects them with a tombstone: a record
 // of that incarnation that has been missing for the full 30 days.
 //
-// Ephemeral machines are never listed. Release 0.2.0 does list them, so it gets a newer record for
-// each one that has left, and that record expires within a second.
+// Ephemeral machines are never listed.
 #pragma once
 
 #include <map>

@@ -16,7 +16,7 @@ using Level = base::Report::Level;
 // True if this end has to dial the second connection, or a replacement for a silent one.
 bool Peering::lacks_streams(const Neighbour& neighbour) const {
     const Connection* carrier = of_.connections.find(neighbour.terminal);
-    return neighbour.streams && carrier != nullptr && carrier->terminal.dialled() &&
+    return carrier != nullptr && carrier->terminal.dialled() &&
            (neighbour.stream_terminal == 0 ||
             (is_silent(neighbour.stream_terminal) && !neighbour.mtu.has_failed()));
 }

@@ -71,7 +71,7 @@ std::vector<Grants::Grant> Grants::expire(const RouteTable& table, base::Instant
     return lapsing;
 }
 
-// --- For routers before 0.5.0
+// --- For jobs without a grant's number
 
 // While a new policy spreads, a job can have another key than its grant.
 bool Grants::take_likeliest(std::string_view machine, const PoolKey& key, JobId attempt) {

@@ -1,7 +1,7 @@
 // Grants: the slots of this machine's workers that are reserved for jobs on their way here.
 //
 // Each grant has a number, which the caller's router repeats in the job, in its notes and in a decline.
-// Routers before 0.5.0 repeat none, so their most likely grant is taken.
+// A job without a ticket repeats none, so its most likely grant is taken.
 //
 // A grant *lapses* if its caller is silent. A job may still be on its way, so that caller's next grant
 // has the same number, and only asks what has become of the first.
@@ -29,7 +29,7 @@ public:
         base::Instant expires{};
         GrantNumber number = 0;
         bool is_repeated = false;
-        JobId attempt = 0;  // that is on its way, once an older router has said so
+        JobId attempt = 0;  // that is on its way, if its owner has said so without a number
     };
 
     // The numbers differ from those of this machine's earlier routers.

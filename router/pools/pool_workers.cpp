@@ -90,8 +90,6 @@ PoolWorkers::PoolWorkers(const Destinations& destinations, const PoolKey& key,
             is_one_expected_ = true;
         } else if (fits && machine.hops >= hop_limit && machine.direct == 0) {
             has_one_too_far_ = true;
-        } else if (fits && !(key.is_plain() ? machine.knows_calls() : machine.knows_jobs())) {
-            has_old_router_ = true;
         } else if (fits && !(key.machine.empty() && service_->avoids(machine))) {
             offers_.push_back(&offer);
             has_servers_ = has_servers_ || is_pooled(offer);

@@ -49,8 +49,6 @@ public:
     }
     // True if a worker restarts, or is ejected for a while.
     bool is_one_expected() const { return is_one_expected_; }
-    // True if a worker is up at a router that is too old for this key.
-    bool has_old_router() const { return has_old_router_; }
     // True if a worker is up beyond the hop limit.
     bool has_one_too_far() const { return has_one_too_far_; }
     // True if the workers are servers with slots (docs/jobs.md).
@@ -64,7 +62,6 @@ private:
     std::vector<const MachineEntry*> machines_;
     std::vector<const MachineEntry*> good_machines_;
     bool is_one_expected_ = false;
-    bool has_old_router_ = false;
     bool has_one_too_far_ = false;
     bool has_servers_ = false;
 };

@@ -71,26 +71,23 @@ void SentWants::fan_out(const Machines& machines, std::uint64_t jobs, base::Inst
         const MachineEntry& machine = *machines[asked_];
         if (!machine.self && !sent_.contains(machine.name)) {
             Sent& sent = sent_[machine.name];
-            sent = {.incarnation = machine.incarnation(), .is_lasting = machine.owns_jobs()};
+            sent = {.incarnation = machine.incarnation()};
             send(machine.name, sent, jobs, now);
         }
     }
 }
 
-// Repeats the oldest wants, and all that don't last.
+// Repeats the oldest wants.
 void SentWants::repeat(std::uint64_t jobs, base::Instant now) {
-    std::vector<std::pair<base::Instant, std::string>> lasting;
-    for (auto& [machine, sent] : sent_) {
-        if (sent.is_lasting) {
-            lasting.emplace_back(sent.at, machine);
-        } else {
-            send(machine, sent, jobs, now);
-        }
+    std::vector<std::pair<base::Instant, std::string>> by_age;
+    by_age.reserve(sent_.size());
+    for (const auto& [machine, sent] : sent_) {
+        by_age.emplace_back(sent.at, machine);
     }
-    std::ranges::sort(lasting);
-    const std::size_t count = std::max(first_fan_out, lasting.size() / want_intervals_max + 1);
-    for (std::size_t i = 0; i < std::min(count, lasting.size()); ++i) {
-        const std::string& machine = lasting[i].second;
+    std::ranges::sort(by_age);
+    const std::size_t count = std::max(first_fan_out, by_age.size() / want_intervals_max + 1);
+    for (std::size_t i = 0; i < std::min(count, by_age.size()); ++i) {
+        const std::string& machine = by_age[i].second;
         send(machine, sent_.at(machine), jobs, now);
         due_.back().is_urgent = i < first_fan_out && now - served_at_ >= starvation_timeout;
     }

@@ -48,7 +48,6 @@ private:
         base::Instant at{};
         base::Instant oldest{};
         std::uint64_t incarnation = 0;
-        bool is_lasting = false;  // a router of 0.2.0 soon forgets a want
         bool is_full = false;
     };
 

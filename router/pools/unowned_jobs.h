@@ -1,5 +1,5 @@
 // UnownedJobs: the protocol for jobs that no router owns (docs/protocol.md, "Jobs without an owner").
-// These are the jobs to and from routers of 0.2.0, and hairpins whose owner stops.
+// These are the jobs whose frame has no room for a ticket, and hairpins whose owner stops.
 //
 // Routers send no notes about such a job. This class watches the route to its other end, keeps a copy
 // in case the job is returned, and drops a job that a link has repeated.

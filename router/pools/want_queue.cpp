@@ -7,7 +7,6 @@ namespace jetway::router {
 namespace {
 
 constexpr base::Duration want_lifetime = std::chrono::minutes(1);
-constexpr base::Duration older_routers_want_lifetime = std::chrono::seconds(5);
 constexpr base::Duration suspect_want_lifetime = std::chrono::seconds(3);
 constexpr std::uint64_t wanted_jobs_max = 1U << 20U;
 // A caller has a backlog when its oldest job has waited so long.
@@ -49,9 +48,7 @@ void WantQueue::expire(const RouteTable& table, base::Instant now) {
         Want& want = one->second;
         const MachineEntry* machine = table.machine(one->first);
         const bool has_route = machine != nullptr && machine->reachable();
-        const bool is_older = has_route && !machine->owns_jobs();
-        const base::Instant expires =
-            want.heard_at + (is_older ? older_routers_want_lifetime : want_lifetime);
+        const base::Instant expires = want.heard_at + want_lifetime;
         if (expires <= now || (want.has_route && !has_route)) {
             one = wants_.erase(one);
             continue;
@@ -61,7 +58,7 @@ void WantQueue::expire(const RouteTable& table, base::Instant now) {
         const base::Instant doubted_at =
             is_suspect ? want.heard_at + suspect_want_lifetime : base::never;
         want.has_route = has_route && now < doubted_at;
-        want.ignores_window = is_older || (has_route && machine->self);
+        want.ignores_window = has_route && machine->self;
         review_at_ = std::min({review_at_, expires, want.has_route ? doubted_at : base::never});
         ++one;
     }

@@ -82,11 +82,9 @@ Waiter WorkerPools::waiter_for(const PoolKey& key, Waiter::Kind kind, base::Inst
 bool WorkerPools::can_serve(const PoolKey& key, base::Instant now) const {
     const PoolWorkers workers = workers_of(key);
     return !workers.offers().empty() || workers.is_one_expected() || workers.has_one_too_far() ||
-           (workers.has_old_router() ? key.machine.empty()
-                                     : !availability_
-                                            .of({key.name, key.machine},
-                                                waiter_for(key, Waiter::Kind::new_job, now), now)
-                                            .is_gone());
+           !availability_
+                .of({key.name, key.machine}, waiter_for(key, Waiter::Kind::new_job, now), now)
+                .is_gone();
 }
 
 std::size_t WorkerPools::waiting_bytes() const {
@@ -256,7 +254,7 @@ std::optional<JobTicket> WorkerPools::own(WaitingQueue::Entry& job, const PoolWo
     OwnedJobs& owned = keeper_.owned();
     const auto before = owned.jobs().find(transit.job.id);
     const bool has_run = before != owned.jobs().end() && !before->second.lost_workers.empty();
-    if (!machine.owns_jobs() || !(workers.is_pool() || has_run) ||
+    if (!(workers.is_pool() || has_run) ||
         transit.body.size() + job_tag_bytes_max > options_.terminal.max_frame) {
         transit.flags |= has_run ? envelope::flag::possible_duplicate : 0;
         owned.end(transit.job.id, now);
@@ -322,7 +320,7 @@ void WorkerPools::start(Transit& job, const ServiceEntry& service, const Offer& 
     }
 }
 
-void WorkerPools::refuse_all(Entries jobs, Refusal refusal, std::string_view why,
+void WorkerPools::refuse_all(Entries jobs, Refusal refusal, const base::Reason& why,
                              base::Instant now) {
     for (WaitingQueue::Entry& entry : jobs) {
         --waiting_;
@@ -339,7 +337,7 @@ void WorkerPools::return_all(Entries jobs, const std::string& name, base::Instan
         const envelope::EnvelopeView& view = job.view;
         const MachineEntry* sender = table().machine(envelope::split_address(view.source).machine);
         const bool goes_back = job.job.role != JobRole::attempt && sender != nullptr &&
-                               !sender->self && sender->knows_jobs() && !job.reroutable() &&
+                               !sender->self && !job.reroutable() &&
                                now < job.arrived + SentCopies::lifetime / 2;
         if (goes_back) {
             actions_.send_notice(
@@ -384,7 +382,8 @@ bool WorkerPools::drop_waiting(const envelope::Cancel& request, base::Instant no
                envelope::RequestKey(request.address, request.id);
     });
     for (WaitingQueue::Entry& job : jobs) {
-        outlet_.refuse_job(job.ready(now), Refusal::timeout, "its caller has cancelled it", now);
+        outlet_.refuse_job(job.ready(now), Refusal::timeout,
+                           {"its caller has cancelled it", base::cause::caller_gone}, now);
     }
     return !jobs.empty();
 }
@@ -438,11 +437,8 @@ void WorkerPools::refuse_without_worker(Pool& pool, const PoolWorkers& workers, 
         return availability_.of({pool.key.name, pool.key.machine}, waiter, now).until;
     };
     const base::Instant deadline = deadline_of(pool.unbound.entries().front());
-    if (workers.has_old_router()) {
-        refuse_all(pool.unbound.take_all(), Refusal::unsupported,
-                   "the routers of its workers are too old for this policy", now);
-    } else if (workers.has_one_too_far() && !workers.is_one_expected() &&
-               !availability_.is_returning({pool.key.name, {}}, now)) {
+    if (workers.has_one_too_far() && !workers.is_one_expected() &&
+        !availability_.is_returning({pool.key.name, {}}, now)) {
         refuse_all(pool.unbound.take_all(), Refusal::hop_limit,
                    "its workers are beyond the hop limit; the job has not started", now);
     } else if (now < deadline) {
@@ -522,7 +518,8 @@ void WorkerPools::dispatch(base::Instant now) {
         for (WaitingQueue::Entry& job : take_if([&](const WaitingQueue::Entry& entry) {
                  return ended.contains(entry.transit.from) && entry.view().reply_to.empty();
              })) {
-            outlet_.refuse_job(job.ready(now), Refusal::timeout, "its caller has ended", now);
+            outlet_.refuse_job(job.ready(now), Refusal::timeout,
+                               {"its caller has ended", base::cause::caller_gone}, now);
         }
     }
     follow_policies();
@@ -590,7 +587,7 @@ bool WorkerPools::ask_to_watch(const PoolJob& job, base::Instant now) {
         }
     }
     const auto watcher = std::ranges::find_if(machines, [](const MachineEntry* one) {
-        return one != nullptr && !one->self && one->reachable() && one->knows_jobs();
+        return one != nullptr && !one->self && one->reachable();
     });
     if (watcher != machines.end()) {
         actions_.send_notice(RequestNotice{.code = envelope::notice::pool_watch,

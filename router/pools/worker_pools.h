@@ -205,7 +205,7 @@ private:
     }
     void send(WaitingQueue::Entry entry, const PoolWorkers& workers, const MachineEntry& machine,
               const Offer* worker, base::Instant now, GrantNumber grant = 0);
-    void refuse_all(Entries jobs, Refusal refusal, std::string_view why, base::Instant now);
+    void refuse_all(Entries jobs, Refusal refusal, const base::Reason& why, base::Instant now);
     void return_all(Entries jobs, const std::string& name, base::Instant now);
     bool awaits_network(Pool& pool, const WaitingQueue::Entry& job, base::Instant now);
     void refuse_without_worker(Pool& pool, const PoolWorkers& workers, base::Instant now);

@@ -383,8 +383,7 @@ bool WorkerPools::awaits_idler_machine(Pool& pool, const MachineEntry& machine, 
             load = JobSpread::last_choice_load;
         } else if (const std::size_t size =
                        std::min<std::size_t>(bytes, options_.terminal.max_frame);
-                   !machine.self && machine.owns_jobs() &&
-                   !times.is_measured(machine.name, size, now)) {
+                   !machine.self && !times.is_measured(machine.name, size, now)) {
             keeper_.owned().measure(machine, size, now);
             wake_at(now + 2 * JobPeers::room_check_interval);
             return true;
@@ -508,7 +507,7 @@ void WorkerPools::run_bound(Pool& pool, const PoolWorkers& workers, base::Instan
     for (WaitingQueue::Entry& job : pool.arrived.take_all()) {
         const MachineEntry* sender =
             table().machine(envelope::split_address(job.view().source).machine);
-        if (!has_slot && sender != nullptr && sender->knows_jobs()) {
+        if (!has_slot && sender != nullptr) {
             returned.push_back(std::move(job));
         } else {
             pool.bound.put_back(std::move(job));

@@ -178,7 +178,7 @@ void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
                       .health = envelope::Health::detached});
     }
     // One entry of the service is enough to announce its policy.
-    to[first].policy = setting->policy.wire_text();
+    to[first].policy = setting->policy.text();
     to[first].policy_revision = setting->revision;
 }
 
@@ -441,7 +441,7 @@ Result<void> LocalServices::set_policy(std::string_view service, std::string_vie
         return Error{"overloaded", "policies of " + std::to_string(policies_.requested().size()) +
                                        " services are set here: raise limits.services"};
     }
-    if (!policies_.command(service, wanted->wire_text(), known ? known->revision : 0)) {
+    if (!policies_.command(service, wanted->text(), known ? known->revision : 0)) {
         return Error{"overloaded", "the mesh has " + std::to_string(PolicySettings::records_max) +
                                        " policies that were set by command: clear some"};
     }

@@ -40,26 +40,14 @@ constexpr std::array<OutageTime, 4> outage_times = {{
     {"run_timeout", "`run_timeout`", &Policy::run_timeout},
 }};
 
-// Routers of 0.2.0 ignore a whole policy that has an unknown option, and pass on only the known
-// fields of a signed record. So each newer option travels as a split that the next word clears.
-constexpr std::string_view wrapper_begin = " split=";
-constexpr std::string_view wrapper_end = ":1 split=";
-// Routers of 0.5.0 unwrap `spread`, and would ignore a whole policy with the value `nearest`.
-constexpr std::string_view wire_spread_option = "spread2";
-// They would do the same with `wait` outside a pool.
-constexpr std::string_view wire_wait_option = "wait2";
-
-std::string newer_options(const Policy& policy, std::string_view before, std::string_view after) {
+std::string outage_and_pool_options(const Policy& policy) {
     std::string text;
     const auto add = [&](std::string_view option, const std::string& value) {
-        text.append(before).append(option).append("=").append(value).append(after);
+        text.append(" ").append(option).append("=").append(value);
     };
     for (const OutageTime& time : outage_times) {
         if (policy.*time.member > base::Duration{}) {
-            const bool is_new = time.member == &Policy::wait && before == wrapper_begin &&
-                                policy.kind != Policy::Kind::pool;
-            add(is_new ? wire_wait_option : time.option,
-                base::format_duration(policy.*time.member));
+            add(time.option, base::format_duration(policy.*time.member));
         }
     }
     if (policy.reruns > 0) {
@@ -72,7 +60,7 @@ std::string newer_options(const Policy& policy, std::string_view before, std::st
         add("spread", "all");
     }
     if (policy.prefers_nearest_machine) {
-        add(before == wrapper_begin ? wire_spread_option : "spread", "nearest");
+        add("spread", "nearest");
     }
     if (policy.has_direct_queries) {
         add("queries", "direct");
@@ -80,7 +68,11 @@ std::string newer_options(const Policy& policy, std::string_view before, std::st
     return text;
 }
 
+// The signed records and the catalogs of 0.3.0 to 0.6.0 have each of these options as a split that the
+// next word clears, as in `split=wait=1m:1 split=`. Two of them have a second name there.
 std::string with_unwrapped_options(std::string_view text) {
+    constexpr std::string_view wrapper_begin = " split=";
+    constexpr std::string_view wrapper_end = ":1 split=";
     std::string plain(text);
     for (const char* option : {"outage_timeout=", "wait=", "wait2=", "lost_after=", "reruns=",
                                "run_timeout=", "job_memory=", "spread=", "spread2=", "queries="}) {
@@ -198,7 +190,7 @@ std::string Policy::text() const {
     text += rules.empty() ? "" : " rules=" + rules.text();
     text += breaker.on() ? " breaker=" + breaker.text() : "";
     text += timeout > base::Duration{} ? " timeout=" + base::format_duration(timeout) : "";
-    text += newer_options(*this, " ", "");
+    text += outage_and_pool_options(*this);
     text += domain.empty() ? "" : " domain=" + domain;
     if (!(retry == Retry())) {
         text += " retry=attempts:" + std::to_string(retry.attempts) +
@@ -213,18 +205,10 @@ std::string Policy::text() const {
     return text;
 }
 
-std::string Policy::wire_text() const {
-    Policy rest = *this;
-    rest.outage_timeout = rest.wait = rest.lost_after = rest.run_timeout = {};
-    rest.job_memory = rest.reruns = 0;
-    rest.prefers_own_machine = true;
-    rest.has_direct_queries = rest.prefers_nearest_machine = false;
-    const std::size_t options_at = Policy{.kind = kind, .key = key, .header = header}.text().size();
-    return rest.text().insert(options_at, newer_options(*this, wrapper_begin, wrapper_end));
-}
-
 Result<void> Policy::set(std::string_view option, std::string_view value) {
-    option = option == wire_spread_option ? "spread" : option == wire_wait_option ? "wait" : option;
+    option = option == "spread2" ? "spread"
+             : option == "wait2" ? "wait"
+                                 : option;  // see with_unwrapped_options()
     if (kind != Kind::pool && !value.empty() &&
         (option == "lost_after" || option == "reruns" || option == "run_timeout" ||
          option == "job_memory" || option == "spread" || option == "queries")) {

@@ -107,10 +107,6 @@ struct Policy {
                : prefers_own_machine   ? Spread::remote
                                        : Spread::all;
     }
-    bool has_attempt_limits() const { return run_timeout > base::Duration{} || job_memory > 0; }
-    bool has_job_options() const {
-        return wait > base::Duration{} || lost_after > base::Duration{} || reruns > 0;
-    }
 
     // True if a choice needs more than the cost of each instance.
     bool needs_state() const {
@@ -133,11 +129,8 @@ struct Policy {
                key == Key::header;
     }
 
-    // The text that people read and write. parse_policy() reads it.
+    // For people, catalogs and records; at most envelope::max_policy bytes. parse_policy() reads it.
     std::string text() const;
-    // The text for catalogs and records, at most envelope::max_policy bytes. parse_policy() reads
-    // it, too. Routers of 0.2.0 understand all of it but the options that they don't know.
-    std::string wire_text() const;
     // Sets one of these options. An empty value brings back the default.
     base::Result<void> set(std::string_view option, std::string_view value);
 

@@ -6,7 +6,7 @@
 //
 // A command makes a record, which every router keeps (router/links/record_exchange.h). It holds until a
 // newer record replaces or clears it. A changed policy in the file clears it, too. Policies of the
-// file travel in the catalog of their machine. So do the commands of that machine, for older routers.
+// file travel in the catalog of their machine. So do the commands of that machine.
 #pragma once
 
 #include <cstdint>

@@ -121,7 +121,7 @@ Result<Registration> LocalServices::register_instance(const NewInstance& instanc
     // An instance that a later rule has excluded may renew its lease, so that it can return.
     if (const auto why = deployment_.access.why_not_offer(instance.service, deployment_.machine);
         why && (instance.until == base::never || !find(instance.service, instance.address))) {
-        return Error{"forbidden", *why};
+        return base::forbidden(*why);
     }
     const auto address = envelope::parse_instance_address(instance.address);
     if (!address) {

@@ -22,14 +22,14 @@ bool SharedPolicies::may_set(const envelope::AccessRules& access, std::string_vi
 std::string SharedPolicies::why_not_set(const envelope::AccessRules& access,
                                         std::string_view service, std::string_view machine) const {
     if (const envelope::Limits* limits = access.limits_of(machine)) {
-        return envelope::beyond_limits(machine, *limits, "set the policy of", service);
+        return envelope::beyond_limits(machine, *limits, "set the policy of", service).text;
     }
     if (access.may_offer(service, machine) && !access.may_offer_without_roles(service, machine)) {
         return "a role doesn't allow " + std::string(machine) + " to set the policy of `" +
                std::string(service) + "`: write it into mesh.yml, or run the command at the issuer";
     }
     if (!are_restricted || machine == issuer) {
-        return access.why_not_offer(service, machine).value_or("") +
+        return access.why_not_offer(service, machine).value_or("").text +
                ", so set its policy at a machine that may";
     }
     std::string owners;

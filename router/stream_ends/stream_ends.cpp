@@ -259,7 +259,7 @@ base::Result<void> StreamEnds::open(StreamEnd& end, StreamUse use,
                            ? use.is_protected || of_.options.access.is_confined
                            : takes_tunnel(of_.options, use);
     if (const Refused why = why_forbidden(of_.options, use)) {
-        return base::Error{"forbidden", *why};
+        return base::forbidden(*why);
     }
     if (of_.links.is_too_far(use.machine)) {  // relays would drop its frames without a word
         return base::Error{"hop-limit", use.machine + " is further away than the hop limit allows"};
@@ -405,7 +405,7 @@ base::Result<void> StreamEnds::admit(StreamEnd& end, const envelope::StreamReque
                                     ? envelope::needs_tunnel(use.service, of_.options.machine)
                                     : why_forbidden(of_.options, use)) {
             log_.note_refused();
-            return base::Error{"forbidden", *why};
+            return base::forbidden(*why);
         }
         const std::optional<std::string> owner = take_ticket(use.address);
         if (!owner) {
@@ -441,7 +441,7 @@ base::Result<void> StreamEnds::admit_to_instance(StreamEnd& end,
         log_.meter_refused(use.service);
         of_.forwarder.refusal_log().note(Refusal::forbidden, use.service, use.owner, "streams",
                                          *why, of_.now);
-        return base::Error{"forbidden", *why};
+        return base::forbidden(*why);
     }
     const Registration* instance = of_.services.registrations().find(use.service, use.address);
     if (instance == nullptr) {
@@ -459,9 +459,8 @@ base::Result<void> StreamEnds::admit_to_instance(StreamEnd& end,
     if (request.port == 0 && !incoming.is_query && services::slots_of(instance->service) > 0 &&
         pool != nullptr) {
         log_.note_refused();
-        return base::Error{
-            std::string(not_reached_code),
-            "`" + use.service + "` has slots, so its callers need routers of 0.4.0 or later"};
+        return base::Error{std::string(not_reached_code),
+                           "`" + use.service + "` has slots, so connections must wait in its pool"};
     }
     incoming.address = instance->where;
     incoming.is_checked_port = request.port == 0;
@@ -593,7 +592,7 @@ void StreamEnds::apply_access_rules() {
             why = why_not_from_terminal(of_.options, *record.attempts->caller.terminal,
                                         record.asked_for);
         }
-        return why ? std::optional(base::Error{"forbidden", *why}) : std::nullopt;
+        return why ? std::optional(base::forbidden(*why)) : std::nullopt;
     });
 }
 

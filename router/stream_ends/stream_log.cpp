@@ -25,9 +25,9 @@ void StreamLog::report(const std::string& event, const std::string& service,
                        const std::string& owner, const base::Error& why) {
     if (std::optional<base::Report> report = failures_.note(
             event + owner + ' ' + service + ' ' + why.code,
-            {base::Report::Level::info,
-             event,
-             {{"to", service}, {"from", owner}, {"code", why.code}, {"why", why.detail}}},
+            {base::Report::Level::info, event,
+             why.cause.after(
+                 {{"to", service}, {"from", owner}, {"code", why.code}, {"why", why.detail}})},
             now_)) {
         reports_.push_back(std::move(*report));
     }

@@ -57,7 +57,6 @@ WorkerKinds WorkerKinds::of(const ServiceEntry& service) {
     return kinds;
 }
 
-// Callers of 0.4.0 have one queue for all jobs, so a server among servers still grants slots to that queue.
 bool WorkerKinds::is_for_connections(const ServiceEntry& service, const Offer& worker) const {
     return other_servers > 0 && (has_programs || (http_servers > 0 && worker.here == 0)) &&
            is_pooled(worker) && std::ranges::none_of(service.offers, [&worker](const Offer& one) {

@@ -198,6 +198,12 @@ std::vector<const ServiceEntry*> RouteTable::update(const gossip::Gossip& gossip
     services_version_ = services.version();
     for (const std::string& machine : std::exchange(changed_, {})) {
         const auto view = gossip.find(machine, gossip::RouteOrder::selected_first);
+        if (view && view->catalog != nullptr && view->catalog->release.empty()) {
+            too_old_.insert(machine);
+            set_machine(machine, std::nullopt);
+            continue;
+        }
+        too_old_.erase(machine);
         const base::Instant until =
             view || availability == nullptr
                 ? now
@@ -749,13 +755,6 @@ Destination Destinations::remember(std::string_view text) {
         slot.checked.is_open = false;
     }
     return found;
-}
-
-bool RouteTable::has_silent_relay() const {
-    return std::ranges::any_of(machines_, [](const MachineEntry& one) {
-        return one.reachable() && !one.reports_transfers() && !one.catalog->ephemeral &&
-               !one.is_confined;
-    });
 }
 
 }  // namespace jetway::router

@@ -61,11 +61,7 @@ struct MachineEntry {
 
     bool reachable() const { return self || next != 0; }
     bool takes_streams() const { return reachable() || awaited || is_expected; }
-    bool knows_calls() const { return catalog == nullptr || catalog->calls; }
-    bool knows_jobs() const { return catalog == nullptr || catalog->jobs; }
-    bool owns_jobs() const { return catalog == nullptr || catalog->owns_jobs; }
-    bool takes_flows() const { return catalog != nullptr && catalog->flows; }
-    bool reports_transfers() const { return catalog == nullptr || catalog->transfers; }
+    bool takes_flows() const { return catalog != nullptr; }
     // The incarnation with which its router has started, or 0 for this machine.
     std::uint64_t incarnation() const {
         return catalog != nullptr ? catalog->hello_incarnation() : 0;
@@ -235,8 +231,8 @@ public:
 
     const MachineEntry& self() const { return machines_[own_index]; }
     const MachineEntry& machine_at(std::uint32_t index) const { return machines_[index]; }
-    // True if a machine that may relay doesn't report the jobs that it carries.
-    bool has_silent_relay() const;
+    // The machines that the table leaves out, because their routers are older than oldest_release.
+    const std::set<std::string>& too_old() const { return too_old_; }
     bool has_seen_confined() const { return has_seen_confined_; }
     std::size_t machine_count() const { return machine_index_.size(); }
     // Calls visit(service) for every service, in no particular order.
@@ -359,6 +355,7 @@ private:
     // The services that have a capability, by ability_of(), the nearest first.
     std::unordered_map<std::uint64_t, std::set<Nearer::Way, Nearer>> capabilities_;
     bool has_seen_confined_ = false;
+    std::set<std::string> too_old_;
     std::uint64_t computed_ = 0;
     std::uint64_t ninep_version_ = 0;
     std::uint64_t domains_version_ = 0;

@@ -96,7 +96,7 @@ struct Context : Surroundings {
                       : why.code == "overloaded" ? Refusal::overloaded
                       : why.code == "too-large"  ? Refusal::too_large
                                                  : Refusal::bad_envelope,
-                      name, who, "topics", why.detail, now, count);
+                      name, who, "topics", {why.detail, why.cause.code}, now, count);
     }
     // Sends a TOPIC frame that has no messages.
     void tell(Connection& client, base::ByteView body) {

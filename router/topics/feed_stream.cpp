@@ -57,9 +57,9 @@ void FeedStream::apply_rules() {
         close({"shutdown", "the router of " + context_.options.machine + " is shutting down"});
     } else if (const Refused why = why_forbidden(context_.options, key.use(is_opened_here_))) {
         if (key.is_protected && !ended) {  // otherwise a protected feed takes its place
-            context_.note_refusal({"forbidden", *why}, key.name, key.peer);
+            context_.note_refusal(base::forbidden(*why), key.name, key.peer);
         }
-        close({"forbidden", *why});
+        close(base::forbidden(*why));
     }
 }
 

@@ -41,8 +41,7 @@ struct Stamp {
 };
 
 // A router's serials go on from those of a predecessor that has stopped gracefully, and otherwise from
-// a random number above this one. So `first` identifies a count in all incarnations. Routers of 0.5.0
-// begin at 1.
+// a random number above this one. So `first` identifies a count in all incarnations.
 inline constexpr std::uint64_t lasting_serial_min = std::uint64_t{1} << 30U;
 
 class Memory;

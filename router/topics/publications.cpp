@@ -95,7 +95,7 @@ base::Result<Publications::Name*> Publications::admit(const Connection& client,
         return bad_topic();
     }
     if (const Refused why = why_forbidden(client, name)) {
-        return base::Error{"forbidden", *why};
+        return base::forbidden(*why);
     }
     if (!is_published(name)) {
         Quota::Lease entry =
@@ -295,7 +295,7 @@ void Publications::apply_rules() {
         for (auto next = publisher.names.begin(); next != publisher.names.end();) {
             const auto at = next++;
             if (const Refused why = why_forbidden(client, at->first)) {
-                refuse(client, at->first, {"forbidden", *why}, 1);
+                refuse(client, at->first, base::forbidden(*why), 1);
                 at->second->publishers[publisher.number] = context_.now;
                 publisher.names.erase(at);
             }

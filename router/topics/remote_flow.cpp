@@ -144,7 +144,7 @@ void RemoteFlow::move_want() {
     const Neighbour* next = context_.paths.next_hop(interest.source);
     const envelope::Catalog* relay = next != nullptr ? sources_.catalog_of(next->machine) : nullptr;
     const bool is_shared = !is_protected_ && !interest.is_direct && relay != nullptr &&
-                           relay->takes_feeds && relay->machine_id != refusing_relay_;
+                           relay->machine_id != refusing_relay_;
     const FeedKey key{is_shared ? relay->machine_id : interest.source, name_, interest.is_latest,
                       is_protected_};
     if (inlet_ != nullptr && inlet_->key() == key) {

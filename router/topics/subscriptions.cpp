@@ -258,7 +258,7 @@ void Subscriptions::subscribe(Connection& client, std::uint64_t id, envelope::Cu
     }
     const std::string name(name_of(request->filter));
     if (const Refused why = why_forbidden(client, name)) {
-        return refuse(client, id, ended_verb, name, {"forbidden", *why});
+        return refuse(client, id, ended_verb, name, base::forbidden(*why));
     }
     Quota::Lease lease =
         context_.take_places({client.owner, client.client},
@@ -302,7 +302,7 @@ void Subscriptions::begin_turn() {
 void Subscriptions::apply_rules() {
     for (const auto& [key, one] : all_) {
         if (const Refused why = why_forbidden(one->client(), name_of(one->filter()))) {
-            one->end({"forbidden", *why});
+            one->end(base::forbidden(*why));
         }
     }
 }

@@ -369,7 +369,7 @@ base::Result<void> Server::listen_as(const config::MachineConfig& machine, Liste
     return listeners_.update(listeners_of(machine), phase);
 }
 
-// Older routers have no TLS inside a WebSocket. `insecure` lets them in.
+// `insecure` also lets in routers that have no TLS inside their WebSocket.
 transport::InnerTls Server::inner_tls() const {
     const bool is_insecure = options_.insecure || options_.machine.insecure;
     return options_.machine.security.behind_reverse_proxy && !is_insecure

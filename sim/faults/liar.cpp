@@ -21,6 +21,7 @@ void Liar::begin(World& world) {
     envelope::Hello hello;
     hello.protocol = {envelope::protocol_version};
     hello.role = envelope::Role::router;
+    hello.release = JETWAY_VERSION;
     hello.machine_id = name_;
     hello.incarnation = 1;
     base::Bytes body;

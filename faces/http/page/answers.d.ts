@@ -32,7 +32,6 @@ interface Statistics {
     subscriptions: number;
     evicted: number;
     memoryBytes: number;
-    // Older routers don't have these.
     publishedBytes?: number;
     names?: { name: string; published: boolean; keys: number; messages: number; bytes: number; subscriptions: number }[];
     omittedNames?: number;
@@ -48,7 +47,6 @@ interface Statistics {
   links: LinkReport[];
   process: { cpuMicroseconds: number; residentBytes: number };
   events: number;
-  // Older routers don't have these.
   relays?: boolean;
   direct?: { links: { machineId: string; state: string; roundTripMicroseconds: { smoothed: number } | null }[] };
   serviceMetrics?: ServiceMetrics[];

@@ -15,16 +15,11 @@ const oldestWaiting = ({ waiting, oldestWaitingMs }) => (waiting > 0 ? format.ag
 
 /** @param {Context} context */
 function missingNotes({ mesh, pools }) {
-  const { tooOld, silent } = pools.missing(mesh);
+  const silent = pools.missing(mesh);
   const rows = silent.map((machineId) => ({ machineId }));
   const groups = new Map(groupedRows(mesh, rows, () => "").map((row) => [row.machineId, ui.groupLink(row)]));
   const silentLinks = ui.list([...groups.keys()], (name) => groups.get(name));
-  return h(
-    "div",
-    {},
-    silent.length > 0 && ui.note("Not counted, since no answer has come yet: ", silentLinks, "."),
-    tooOld.length > 0 && ui.note("Not counted, since the router is too old: ", ui.list(tooOld, ui.machineLink), "."),
-  );
+  return h("div", {}, silent.length > 0 && ui.note("Not counted, since no answer has come yet: ", silentLinks, "."));
 }
 
 /** The table of all pools whose name has `filter`. @param {Context} context @param {string} filter */

@@ -1,6 +1,6 @@
 // The worker pools of all routers, added up. They are read only while a view shows them.
 
-import { ask, Refusal } from "./api.js";
+import { ask } from "./api.js";
 import { byName } from "./format.js";
 
 /** @import { Machine } from "./machine.js" */
@@ -25,8 +25,6 @@ export class Pools {
   #recent = new WeakMap();
   /** @type {Map<string, Answers["pools"]>} */
   #answers = new Map();
-  /** The incarnation of each router that is too old for the request. @type {WeakMap<Machine, number>} */
-  #tooOld = new WeakMap();
 
   /** Adds to the history, once a second. @param {Mesh} mesh */
   sample(mesh) {
@@ -60,8 +58,8 @@ export class Pools {
    * @param {Machine} machine @param {string} home @param {number} timeoutMs
    */
   async read(machine, home, timeoutMs) {
-    const [answers, incarnation = 0] = [this.#answers, machine.statistics?.incarnation];
-    if (!this.isFollowed || this.#tooOld.get(machine) === incarnation) return;
+    const answers = this.#answers;
+    if (!this.isFollowed) return;
     // The others are asked only if the home router knows a pool, so that a mesh without pools is spared.
     if (machine.name !== home && !answers.get(home)?.pools.length) return;
     try {
@@ -70,11 +68,8 @@ export class Pools {
       const recent = [...(this.#recent.get(machine) ?? []), { at: Date.now(), workers: answer.workers }];
       while (recent.length > 2 && recent[1].at < Date.now() - RATE_MS) recent.shift();
       this.#recent.set(machine, recent);
-    } catch (error) {
+    } catch {
       answers.delete(machine.name);
-      // The home router is as new as this page.
-      const isTooOld = error instanceof Refusal && error.code === "bad-envelope" && machine.name !== home;
-      if (isTooOld) this.#tooOld.set(machine, incarnation);
     }
   }
 
@@ -109,13 +104,7 @@ export class Pools {
   missing(mesh) {
     const isCounted = (/** @type {Machine} */ machine) =>
       mesh.stateOf(machine) === "up" && this.#answers.has(machine.name);
-    const machines = mesh.sortedMachines.filter((machine) => machine.isReachable && !isCounted(machine));
-    const isOld = (/** @type {Machine} */ machine) =>
-      this.#tooOld.has(machine) && this.#tooOld.get(machine) === machine.statistics?.incarnation;
-    return {
-      tooOld: machines.filter(isOld).map(({ name }) => name),
-      silent: machines.filter((machine) => !isOld(machine)).map(({ name }) => name),
-    };
+    return mesh.sortedMachines.filter((machine) => machine.isReachable && !isCounted(machine)).map(({ name }) => name);
   }
 }
 

@@ -114,7 +114,6 @@ function details({ machineId, publishers, subscribers, wants, omitted }) {
 export function topicsView({ mesh, place, live }) {
   const at = place.query.get("at") ?? mesh.home;
   const name = place.query.get("name") ?? "";
-  const statistics = mesh.machines.get(at)?.statistics;
   const machines = mesh.sortedMachines.map((machine) => machine.name);
   const load = () => ask("topics", name === "" ? { at } : { at, name });
   return {
@@ -126,9 +125,7 @@ export function topicsView({ mesh, place, live }) {
       h("div", { "data-key": "Names" }, namesTable(mesh, name)),
       ui.section("Routers", routersTable(mesh)),
       ui.section("One router", ui.form([ui.choiceField("Machine", "at", at, machines), ui.textField("Name", "name", name)])),
-      statistics !== undefined && statistics.topics === undefined
-        ? ui.note(`The router of ${at} is too old for topics.`)
-        : ui.loaded(live.get(`topics ${at} ${name}`, 1000, load), details),
+      ui.loaded(live.get(`topics ${at} ${name}`, 1000, load), details),
     ],
   };
 }
@@ -143,12 +140,8 @@ function keysTable(answers, filter) {
   const without = answers.filter(({ keys }) => keys === undefined);
   const hasSources = answers.length > 1;
   return [
-    without.map(({ machineId, hidden }) =>
-      ui.note(
-        hidden
-          ? `The keys at ${machineId} are hidden: only those who may subscribe to this name can see them.`
-          : `The router of ${machineId} is too old to show its keys.`,
-      ),
+    without.map(({ machineId }) =>
+      ui.note(`The keys at ${machineId} are hidden: only those who may subscribe to this name can see them.`),
     ),
     omitted > 0 && ui.note(`Left out: ${format.plural(omitted, "more key")}. Use the filter to find a key.`),
     (without.length === 0 || rows.length > 0) &&

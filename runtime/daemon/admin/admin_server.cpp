@@ -68,7 +68,7 @@ private:
         const router::Refused why =
             router::why_not_control(server_.carriers_.router().options().control, arrival_);
         const std::variant<http::Question, http::HttpResponse> read =
-            http::read(request, {.may_change = !why, .why_not = why.value_or("")}, entrance_);
+            http::read(request, {.may_change = !why, .why_not = why.value_or("").text}, entrance_);
         if (const auto* question = std::get_if<http::Question>(&read)) {
             server_.ask(*this, *question);
         } else {

@@ -207,7 +207,7 @@ void DebugServer::accept(std::unique_ptr<io::Stream> stream, const std::string& 
     rules.token.clear();  // the user types it later
     if (const router::Refused why = router::why_not_connect(rules, arrival, {})) {
         clients_.count_refused();
-        refuse(std::move(stream), "forbidden: " + *why);
+        refuse(std::move(stream), "forbidden: " + why->text);
         return;
     }
     if (!clients_.make_room(router::owner_of(arrival), carriers_.router(), "debugTerminals",

@@ -60,13 +60,7 @@ void EndToEnd::connect(const std::string& machine, std::string_view purpose,
     if (!socket) {
         return done(socket.error());
     }
-    shake_hands(std::move(*socket), true, [done](Connected connected) {
-        if (!connected && connected.error().code == "no-instance") {  // it took us for a program
-            return done(
-                base::Error{"forbidden", "its router is too old for end-to-end encryption"});
-        }
-        done(std::move(connected));
-    });
+    shake_hands(std::move(*socket), true, done);
 }
 
 void EndToEnd::open_tunnel(const router::Tunnels::Open& wanted) {

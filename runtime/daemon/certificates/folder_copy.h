@@ -23,8 +23,7 @@ struct CopyMessage {
     FileTexts files{};  // from the standby: its ephemeral invitations, its renewals and its `id`
     std::uint64_t revocations = 0;  // the digest of those that the sender's router has
     std::int64_t unix_ms = 0;  // the issuer's time of a complete update; the standby repeats it
-    std::vector<std::string> addresses{};  // of the standby
-    // Release 0.4.0 lacks the following fields.
+    std::vector<std::string> addresses{};   // of the standby
     std::uint64_t trusted_revocations = 0;  // the digest without those of a former CA
     std::uint64_t generation = 0;
     bool is_recovery = false;  // the issuer asks for the whole copy, or `files` has it

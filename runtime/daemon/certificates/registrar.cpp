@@ -171,8 +171,6 @@ enrollment::Facts Registrar::facts() {
     known.is_restored = members_.folder().is_restored();
     known.is_settling = carriers_.loop().now() < settled_at_;
     known.settled_seconds = (carriers_.loop().now() - settled_at_) / std::chrono::seconds(1);
-    known.is_mesh_file_large =
-        mesh.held() && mesh.held()->text.size() > envelope::MeshDocument::legacy_text_bytes_max;
     known.is_mesh_file_damaged = mesh.is_in_doubt();
     known.is_invited = [this](const std::string& name) { return is_invited(name); };
     known.presence = [this](const std::string& name) { return presence_of(name); };
@@ -210,9 +208,7 @@ base::Result<Grant> Registrar::join(const enrollment::Message& message,
                                         .machine = message.machine,
                                         .host = message.host,
                                         .listen_ip = ip == io::canonical_ip(address) ? ip : "",
-                                        .earlier = members_.verify(message.certificate),
-                                        .is_legacy_client = message.large_mesh.empty(),
-                                        .knows_limits = !message.limits.empty()};
+                                        .earlier = members_.verify(message.certificate)};
         if (auto invitation = members_.folder().invitation_of(request.token)) {
             request.invitation = std::move(*invitation);
         } else if (invitation.error().code != "forbidden") {

@@ -55,17 +55,14 @@ void DirectDials::observe(const DirectDial& dial, const transport::Target& obser
     *slot = std::make_unique<Introduction>(
         carriers_.loop(), observer, tls, router::our_hello(carriers_.router().options()),
         [this, dial, slot, has_proxy](const base::Result<Introduction::Met>& met) {
-            if (met && !met->observed.empty()) {
+            if (met) {
                 paths().on_observed(dial,
                                     router::Rendezvous::Observed{met->own_port, met->observed});
-            } else if (!met && has_proxy && !(*slot)->has_connected()) {
+            } else if (has_proxy && !(*slot)->has_connected()) {
                 paths().on_observed(
                     dial, base::Error{"proxy", "without its proxy, it " + met.error().detail});
             } else {
-                paths().on_observed(
-                    dial, met ? base::Error{"unsupported",
-                                            "the router of " + met->machine + " is too old"}
-                              : met.error());
+                paths().on_observed(dial, met.error());
             }
             observations_.erase(slot);
         },

@@ -365,7 +365,7 @@ void Discovery::on_met(const discovery::Probe& probe, const base::Result<Introdu
     const transport::Target target = target_of(*base::parse_address(probe.address));
     const bool is_direct = met->peer == target.endpoint.text() ||
                            !transport::dial_routes(target, carriers_.proxy()).back();
-    if (const auto seen = router::parse_observed(met->observed);
+    if (const auto seen = base::parse_address(met->observed, base::Address::Scheme::tls);
         seen && is_direct && target.scheme == transport::Scheme::tls &&
         (is_seed || met->machine == probe.expected)) {
         own_address_.note_observed(router::host_in(met->peer), seen->host);

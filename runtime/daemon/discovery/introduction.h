@@ -23,7 +23,7 @@ public:
         std::string own_host;  // the address of this machine that leads there
         std::uint64_t incarnation = 0;
         std::uint16_t own_port = 0;
-        std::string observed{};  // both as that router has seen them; empty if it is older
+        std::string observed{};  // both as that router has seen them
         std::string peer{};      // the other end of the TCP connection: that router, or a proxy
     };
     using Done = std::function<void(const base::Result<Met>&)>;

@@ -153,7 +153,7 @@ void ByteStreams::forward(std::unique_ptr<io::Stream> program, const std::string
     }
     if (const router::Refused why = carriers_.router().why_not_connect(who, {}, service, "forwards",
                                                                        carriers_.loop().now())) {
-        program->reset({"forbidden", *why});
+        program->reset(base::forbidden(*why));
         return;
     }
     const router::StreamCaller caller{
