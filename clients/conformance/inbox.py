@@ -5,7 +5,7 @@ import time
 from collections import namedtuple
 
 # Scripts see these frames only if they ask for them.
-AUTOMATIC = ("HELLO", "PING", "PONG", "ATTACH", "DETACH", "WORK")
+AUTOMATIC = ("HELLO", "PING", "PONG", "ATTACH", "DETACH", "WORK", "PROGRESS")
 
 # `kind` is "end" for the end of the connection. `value` is the body, and `body` the body's bytes.
 Frame = namedtuple("Frame", "kind flags value body", defaults=(0, None, b""))

@@ -3,14 +3,15 @@
 from driver import Driver
 from inbox import next_of
 from peer import Peer
-from router import Router
+from router import MACHINE, Router
 from script import arguments, seconds, split, steps, value
 from sessions import returned
 from streamed_calls import ENDS
 from values import Packed, ScriptError, differs, fill, is_name, short
+from wire import POSSIBLE_DUPLICATE
 
 PATIENCE = 15.0  # seconds for anything that must happen, unless the script says otherwise
-POSSIBLE_DUPLICATE = 4
+HANDLED, REFUSED = 0, 3  # kinds of fates in SETTLED
 
 # What the driver can be told, and the arguments that need no name.
 ORDERS = {"connect": (), "request": ("call", "to", "data"), "request_all": ("call", "to", "data"),
@@ -34,6 +35,8 @@ class Play:
     def __init__(self, script, command, folder, real_socket, note):
         self.script, self.note = script, note
         self.router = None if real_socket else Router(folder, script.needs_made_up_router(), note)
+        if self.router and "DISCARD" not in script.words:
+            self.router.hidden.add("DISCARD")
         self.peer = Peer(note) if "peer" in script.words else None
         self.peer_socket = real_socket or self.router.peer_socket
         self.driver = Driver(command, folder, real_socket or self.router.socket, note)
@@ -216,15 +219,9 @@ class Play:
         elif kind == "sync":
             self.router.answer_syncs(answers)
         elif kind == "CANCEL":
-            self.router.shows_cancels = answers
+            (self.router.hidden.discard if answers else self.router.hidden.add)(kind)
         else:
             raise ScriptError(f"the router ignores and answers HELLO, PING, CANCEL and sync, but not {kind}")
-
-    async def _router_knows(self, _, feature):
-        self.router.features[feature] = True
-
-    async def _router_forgets(self, _, feature):
-        self.router.features.pop(feature, None)
 
     async def _router_takes(self, _, longest):
         if longest == "nothing":
@@ -238,10 +235,21 @@ class Play:
         self._client().send("ACK", len(intake.envelopes))
 
     async def _router_returns(self, _, text):
+        self._client().send("RETURN", returned(*self._taken(text)))
+
+    async def _router_settles(self, _, text, code=None):
+        number, envelope = self._taken(text)
+        if number is None:
+            raise Failed("the client has sent this message without the flag SETTLES")
+        error = {"code": code, "message": "the script says so", "at": MACHINE, "destination": envelope["destination"]}
+        self._client().send("SETTLED", [[number, 1, REFUSED, error] if code else [number, 1, HANDLED, None]])
+
+    def _taken(self, text):
+        """The first envelope of this connection that has these fields, after its number for SETTLED."""
         expected = value(text)
-        for envelope in self._client().intake.envelopes:
+        for number, envelope in self._client().intake.numbered():
             if not differs(expected, envelope, dict(self.bound)):
-                return self._client().send("RETURN", returned(envelope))
+                return number, envelope
         raise Failed("the router has taken no such envelope on this connection")
 
     async def _router_interrupts(self, _, code):
@@ -257,9 +265,6 @@ class Play:
 
     async def _router_reads(self, _):
         self._client().writer.transport.resume_reading()
-
-    async def _router_blocked(self, patience):
-        await self._until(lambda: self._client().blocked(), "the client has read everything", patience)
 
     async def _router_resets(self, _):
         self._client().reset()

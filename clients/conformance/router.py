@@ -10,11 +10,14 @@ from sessions import Intake, in_order, is_session
 from streamed_calls import ENDS, StreamedCalls
 from topics import Topics
 from values import Packed, short
-from wire import AFTER_LENGTH, frame, pack, read_frame, unpack
+from wire import AFTER_LENGTH, SETTLES, frame, pack, read_frame, unpack
 
 MACHINE = "machine-a"
 PING_EVERY, PATIENCE = 1.0, 6.0  # seconds; a real router, too, ends a connection that is silent for so long
 MOST_CONNECTIONS = 50            # of the client in one script: more than that is a loop without a pause
+
+# The frames that a client may send only if both HELLOs had this feature.
+NEEDS = {"BACKLOG": "backlog", "DISCARD": "backlog", "RENEW": "backlog", "TOPIC": "topics", "PROGRESS": "flows"}
 
 # The types of an envelope's fields.
 FIELDS = {"source": str, "destination": str, "replyTo": str, "id": (int, str, bytes), "inReplyTo": (int, str, bytes),
@@ -35,7 +38,7 @@ class Connection:
         self.session = None    # from its HELLO
         self.intake = Intake()
         self.topics = None     # only if both HELLOs had `topics`
-        self.knows_jobs = False  # the router's HELLO had `jobs`
+        self.granted = set()   # the optional features that both HELLOs had
         self.greeted = False
         self.leaving = False   # it has said GOODBYE
         self.ended = False
@@ -71,8 +74,8 @@ class Router:
 
     By itself it greets connections, sends PINGs and answers them, and keeps the attached names. It delivers what is
     sent to these names, to connections and to `echo`. If it is `scripted`, the client's other frames wait in `inbox`
-    for the script. Otherwise the envelopes among them are refused. `faults` has what the client did against the
-    protocol.
+    for the script. Otherwise the envelopes among them are refused. Only the script settles messages. `faults` has
+    what the client did against the protocol.
     """
 
     def __init__(self, folder, scripted, note):
@@ -84,9 +87,8 @@ class Router:
         self.refuses = None         # the code that new connections get instead of a HELLO
         self.dismisses = None       # the code that new connections get after the HELLO
         self.greets = self.answers_pings = self.answers_syncs = True
-        self.shows_cancels = True   # CANCEL waits for the script
+        self.hidden = set()         # kinds of frames that don't wait for the script
         self.max_frame = 16 << 20
-        self.features = {}          # further keys of its HELLO
         self.continues = False      # the client's next connection continues its session
         self.calls = StreamedCalls(MACHINE)
         self._greeted = None        # the client's latest connection that got a HELLO
@@ -146,7 +148,7 @@ class Router:
             return writer.close()
         if not is_peer and self.socket not in self._listeners:
             return writer.transport.abort()
-        if first[0] == "HELLO" and self.features.get("calls") and any(end in hello for end in ENDS):
+        if first[0] == "HELLO" and any(end in hello for end in ENDS):
             self._keep(Frame("HELLO", first[1], hello, first[2]))
             return await self.calls.serve(reader, writer, hello, self._hello())
         return await self._serve_client(reader, writer, is_peer, first)
@@ -196,29 +198,31 @@ class Router:
             self._fault(f"sent {kind} before the router's HELLO")
         elif connection.leaving:
             self._fault(f"sent {kind} after its GOODBYE")
-        elif wrong := connection.intake.fault_in(kind, got.value, connection.knows_jobs):
+        elif wrong := connection.intake.fault_in(kind, got.value, connection.session is not None):
             self._fault(wrong)
+        elif kind in NEEDS and NEEDS[kind] not in connection.granted:
+            self._fault(f"sent {kind}, although one HELLO lacked `{NEEDS[kind]}`")
+        elif flags & SETTLES and "flows" not in connection.granted:
+            self._fault("set the flag SETTLES, although one HELLO lacked `flows`")
         elif kind == "WORK":
             self._keep(got._replace(value=in_order(got.value)))
         elif not connection.intake.is_open:
             if kind == "ENVELOPE":  # the script sees it, although the router ignores it
                 self._keep(got._replace(value={"source": connection.address, **got.value}))
         elif kind == "ENVELOPE":
-            connection.intake.envelopes.append(got.value)
+            connection.intake.take(got.value, flags)
             self._route(connection, got)
         elif kind == "TOPIC":
             self._take_topic(connection, got)
         elif kind == "PONG" and body in connection.asked:
             connection.asked.remove(body)
         else:
-            if not connection.is_peer and (kind != "CANCEL" or self.shows_cancels):
+            if not connection.is_peer and kind not in self.hidden:
                 self._keep(got)
             self._obey(connection, got)
         self.inbox.wake()
 
     def _take_topic(self, connection, got):
-        if connection.topics is None:
-            raise ValueError("TOPIC, although one HELLO lacked `topics`")
         if AFTER_LENGTH + len(got.body) > self.max_frame:
             raise ValueError(f"a TOPIC of {len(got.body)} bytes")
         refusals = set()
@@ -230,6 +234,8 @@ class Router:
                 self._keep(Frame("TOPIC", value=seen))
         for refusal in refusals:
             connection.send("TOPIC", [*refusal, "forbidden", "the script says so"])
+        if got.value[0] == "publish" and "flows" in connection.granted:
+            connection.send("TOPIC", ["taken", connection.topics.taken])
         self.answer_syncs(self.answers_syncs)
 
     def _obey(self, connection, got):
@@ -256,15 +262,17 @@ class Router:
             self._fault("sent a second HELLO")
         elif hello.get("role") != "service" or 1 not in hello.get("protocol", ()):
             self._fault(f"sent a HELLO that isn't a service's: {hello}")
-        elif self.features.get("jobs") and not connection.is_peer and not is_session(hello.get("session")):
-            self._fault(f"sent a HELLO without a `session` of 16 bytes: {hello}")
+        elif "session" in hello and not is_session(hello["session"]):
+            self._fault(f"sent a HELLO whose `session` isn't 16 bytes: {hello}")
         elif self.refuses or names & self.forbidden:
             connection.dismiss(self.refuses or "forbidden")
         elif self.greets:
             connection.greeted, connection.names = True, names
-            connection.topics = Topics() if self.features.get("topics") and hello.get("topics") is True else None
+            connection.granted = features_for(hello)
+            connection.topics = Topics() if "topics" in connection.granted else None
             session = {} if connection.is_peer else self._begin_session(connection, hello.get("session"))
-            connection.send("HELLO", {**self._hello(), "address": connection.address, **session})
+            connection.send("HELLO", {**self._hello(), **dict.fromkeys(connection.granted, True),
+                                      "address": connection.address, **session})
             if self.dismisses:
                 connection.dismiss(self.dismisses)
             else:
@@ -272,22 +280,25 @@ class Router:
 
     def _hello(self):
         return {"protocol": [1], "role": "router", "machineId": MACHINE, "incarnation": 1,
-                "limits": {"maxFrame": self.max_frame}, **self.features}
+                "limits": {"maxFrame": self.max_frame}, "calls": True, "jobs": True}
 
     def _begin_session(self, connection, session):
         """Returns the keys of the HELLO that continue the session, if the script wants that."""
         before, self._greeted = self._greeted, connection
         continues, self.continues = self.continues, False
-        connection.session, connection.knows_jobs = session, bool(self.features.get("jobs"))
-        connection.intake.owes_work = connection.knows_jobs and before is not None
-        if before is None or not connection.knows_jobs:
+        connection.session = session
+        if before is None:
             return {}
         if session != before.session:
             self._fault("changed its `session`")
-        if not continues:
+        connection.intake.owes_work = session is not None
+        if session is None or not continues:
             return {}
         connection.address, connection.detached = before.address, before.names | before.detached
-        return {"session": session, "received": len(before.intake.envelopes)}
+        keys = {"session": session, "received": len(before.intake.envelopes)}
+        if "flows" in connection.granted:
+            keys["earlier"] = connection.intake.earlier = before.intake.earlier + keys["received"]
+        return keys
 
     async def _ping(self, connection):
         """Sends PINGs as long as the connection lives. Any frame is a sign of life."""
@@ -316,7 +327,7 @@ class Router:
         receiver = self._connection_of(destination)
         if receiver:
             self._note(f"{'peer' if sender.is_peer else 'client'} ► {short(envelope)}")
-            return receiver.send("ENVELOPE", envelope, got.flags)
+            return receiver.send("ENVELOPE", envelope, got.flags & ~SETTLES)
         if destination in ("echo", f"echo@{MACHINE}"):
             return sender.send("ENVELOPE", {"source": f"echo@{MACHINE}", "destination": sender.address,
                                             "inReplyTo": envelope.get("id", 0), "data": envelope.get("data")})
@@ -337,6 +348,12 @@ class Router:
         if connection:
             connection.send("ENVELOPE", {"source": f"router@{MACHINE}", "destination": asker, **fields, "error": {
                 "code": code, "message": "the script says so", "at": MACHINE, "destination": destination}})
+
+
+def features_for(hello):
+    """The optional features that a router grants to this client."""
+    asked = {feature for feature in NEEDS.values() if hello.get(feature) is True}
+    return asked if "backlog" in asked and "session" in hello else asked - {"flows"}
 
 
 def names_in(body):

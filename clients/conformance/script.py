@@ -17,7 +17,7 @@ class Script:
         return "router" in self.words
 
     def needs_real_router(self):
-        """The mock router carries streamed calls and topics only in scripts that tell it to. It has no flows."""
+        """The mock router delivers no topics and settles no messages by itself, and refuses no streamed calls."""
         return bool(self.words & {"stream", "publish", "subscribe", "handled=true"}) and not self.needs_made_up_router()
 
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Any
 
-from wire import pack
+from wire import SETTLES, pack
 
 SESSION_SIZE = 16
 MOST_JOBS = 4096
@@ -24,18 +25,30 @@ class Intake:
 
     def __init__(self) -> None:
         self.envelopes: list[dict[str, Any]] = []  # as the client wrote them
+        self.earlier = 0  # so many envelopes have come over the earlier connections of the session
+        self._messages: set[int] = set()  # the session's numbers of the envelopes with the flag SETTLES
         self.is_open = True  # a router that stops takes nothing more
         self.owes_work = False  # WORK must come before any ATTACH or ENVELOPE
         self._has_work = False
 
-    def fault_in(self, kind: str, body: Any, knows_jobs: bool) -> str | None:
+    def take(self, envelope: dict[str, Any], flags: int) -> None:
+        self.envelopes.append(envelope)
+        if flags & SETTLES:
+            self._messages.add(self.earlier + len(self.envelopes))
+
+    def numbered(self) -> Iterator[tuple[int | None, dict[str, Any]]]:
+        """Each envelope, with its number in the session if the router settles it."""
+        for number, envelope in enumerate(self.envelopes, self.earlier + 1):
+            yield number if number in self._messages else None, envelope
+
+    def fault_in(self, kind: str, body: Any, has_session: bool) -> str | None:
         """Says what the protocol forbids about this frame."""
         if kind in ("ATTACH", "ENVELOPE") and self.owes_work:
             return f"sent {kind} on a new connection before WORK"
         if kind != "WORK":
             return None
-        if not knows_jobs:
-            return "sent WORK to a router without `jobs`"
+        if not has_session:
+            return "sent WORK without a `session`"
         if not _is_work(body):
             return f"sent a malformed WORK: {body}"
         if "jobs" in body and self._has_work:
@@ -54,10 +67,12 @@ def in_order(work: dict[str, Any]) -> dict[str, Any]:
     return {**work, "services": sorted(work["services"], key=lambda service: str(service["name"])), **jobs}
 
 
-def returned(envelope: dict[str, Any]) -> dict[str, Any]:
+def returned(number: int | None, envelope: dict[str, Any]) -> dict[str, Any]:
     """The body of the RETURN that hands this envelope back."""
     others = dict(envelope)
     body = {"destination": others.pop("destination")}
+    if number is not None:
+        body["number"] = number
     if "id" in others and "timeoutMs" in others:
         body["id"] = others.pop("id")
         del others["timeoutMs"]

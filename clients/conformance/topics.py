@@ -9,14 +9,16 @@ from wire import pack, unpack
 
 
 class Topics:
-    """The topics of one connection. It hides what a library may choose: ids, batches, and the steps of its credit."""
+    """The topics of one connection. It hides what a library may choose: ids, batches, and steps of credit."""
 
     def __init__(self) -> None:
         self.ids: dict[str, int] = {}  # by filter
         self.credit: Counter[int] = Counter()
         self.subscribed: set[int] = set()
         self.syncs: list[int] = []  # they have no answer yet
+        self.taken = 0  # the number of the latest published message
         self._latest: set[int] = set()
+        self._is_repeated = False
 
     def take(self, body: list[Any]) -> list[list[Any]]:
         """Returns what the script sees of a frame. Raises ValueError if the protocol forbids the frame."""
@@ -25,7 +27,14 @@ class Topics:
             topics, values = fields[::2], fields[1::2]
             if len(topics) != len(values) or not all(isinstance(data, bytes) for data in values):
                 raise ValueError(f"a `{verb}` without a bin for each topic")
+            if verb == "publish":
+                self.taken += len(topics)
+            if self._is_repeated:  # a router has them already, or doesn't know the session
+                return []
             return [[verb, topic, unpack(data)] for topic, data in zip(topics, values)]  # type: ignore[no-untyped-call]
+        if verb == "from":
+            self.taken, self._is_repeated = fields[0] - 1, fields[1]
+            return []
         number = fields[0]
         if type(number) is not int or not 0 < number < 1 << 32:
             raise ValueError(f"a `{verb}` with the id {number!r}")
