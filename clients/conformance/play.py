@@ -201,7 +201,13 @@ class Play:
     async def _router_dismisses(self, _, code):
         self.router.dismisses = code
 
+    async def _router_lacks(self, _, feature):
+        if feature != "flows":
+            raise ScriptError(f"the router can lack `flows`, but not `{feature}`")
+        self.router.lacks_flows = True
+
     async def _router_accepts(self, _):
+        self.router.lacks_flows = False
         self.router.refuses = self.router.dismisses = None
         self.router.forbidden = set()
 

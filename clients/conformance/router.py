@@ -40,6 +40,7 @@ class Connection:
         self.topics = None     # only if both HELLOs had `topics`
         self.granted = set()   # the optional features that both HELLOs had
         self.greeted = False
+        self.is_unusable = False  # the router's HELLO lacked `flows`, so the client must hang up
         self.leaving = False   # it has said GOODBYE
         self.ended = False
 
@@ -86,6 +87,7 @@ class Router:
         self.forbidden = set()      # names that nobody may attach, publish or subscribe to
         self.refuses = None         # the code that new connections get instead of a HELLO
         self.dismisses = None       # the code that new connections get after the HELLO
+        self.lacks_flows = False    # new connections get the HELLO of a router before 0.6.0
         self.greets = self.answers_pings = self.answers_syncs = True
         self.hidden = set()         # kinds of frames that don't wait for the script
         self.max_frame = 16 << 20
@@ -176,7 +178,7 @@ class Router:
             self._fault(f"sent {error}")
         if not connection.intake.is_open:
             return  # the script ends it
-        if not is_peer and not connection.ended:
+        if not (is_peer or connection.ended or connection.is_unusable):
             self._keep(Frame("end"))
         connection.close()
         connection.detached |= connection.names
@@ -194,7 +196,10 @@ class Router:
     def _take(self, connection, kind, flags, body):
         connection.silent_pings = 0
         got = Frame(kind, flags, unpack(body), body)
-        if not connection.greeted and kind not in ("HELLO", "GOODBYE"):
+        if connection.is_unusable:
+            if kind != "GOODBYE":
+                self._fault(f"sent {kind} to a router without `flows`")
+        elif not connection.greeted and kind not in ("HELLO", "GOODBYE"):
             self._fault(f"sent {kind} before the router's HELLO")
         elif connection.leaving:
             self._fault(f"sent {kind} after its GOODBYE")
@@ -266,6 +271,9 @@ class Router:
             self._fault(f"sent a HELLO whose `session` isn't 16 bytes: {hello}")
         elif self.refuses or names & self.forbidden:
             connection.dismiss(self.refuses or "forbidden")
+        elif self.lacks_flows and not connection.is_peer:
+            connection.is_unusable = True
+            connection.send("HELLO", {**self._hello(), "backlog": True, "topics": True, "address": connection.address})
         elif self.greets:
             connection.greeted, connection.names = True, names
             connection.granted = features_for(hello)

@@ -365,7 +365,10 @@ class Protocol(Connection):
                 elif kind == PONG:
                     self._pong(body)
                 elif kind == HELLO and not self.address:
-                    self._greeted(unpack(body), now)
+                    hello = unpack(body)
+                    if hello.get("flows") is not True and self.session.id:
+                        return self._refuse_router()
+                    self._greeted(hello, now)
                 elif kind == HOLD:
                     self._on_hold(unpack(body), now)
                 elif kind == RESUME:
@@ -544,6 +547,12 @@ class Protocol(Connection):
         if self._network:
             self.at(now + SILENCE_ASKS, self._silence, self._connection)
         self.events.append(Connected(self.address))
+
+    def _refuse_router(self) -> None:
+        """Every router from 0.6.0 on grants `flows`, and has all other features that this library uses."""
+        self._said_no = JetwayError("version", "the router is older than 0.6.0, which this library needs: "
+                                               "upgrade the router")
+        self._hang_up(self._said_no.message)
 
     def _no_greeting(self, connection: int, now: float) -> None:
         if connection == self._connection and not self.address:
