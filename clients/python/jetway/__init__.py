@@ -4,17 +4,11 @@
         print((await client.request("adder", [1, 2, 39])).data)
 """
 
-from .compat import Client
-from .legacy import KEYS, VERSION, frame, left
-from .messages import (ACK, AFTER_LENGTH, ANNOUNCE, ATTACH, DETACH, ENVELOPE, GOODBYE, HEADER, HELLO,
-                       HOLD, PING, PONG, RESUME)
+from .client import Client
 from .protocol import Envelope, JetwayError, Reply
 from .pubsub import Subscription as Subscription
 from .subscriber import Message as Message  # not in __all__, where they could replace a program's own names
 
 __version__ = "0.7.0"
 
-__all__ = ["Client", "Envelope", "JetwayError", "Reply",
-           # Deprecated:
-           "ACK", "AFTER_LENGTH", "ANNOUNCE", "ATTACH", "DETACH", "ENVELOPE", "GOODBYE", "HEADER", "HELLO", "HOLD",
-           "KEYS", "PING", "PONG", "RESUME", "VERSION", "frame", "left"]
+__all__ = ["Client", "Envelope", "JetwayError", "Reply"]

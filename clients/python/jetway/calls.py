@@ -74,7 +74,7 @@ class Calls:
                 self.end(flush)
 
     def flags_of(self, call: Call) -> int:
-        return SETTLES if call.mark and self._connection.unsettled.is_on else 0
+        return SETTLES if call.mark else 0
 
     def write_ready(self, parts: list[bytes], now: float) -> None:
         size = 0
@@ -140,8 +140,7 @@ class Calls:
         asks = call.kind is REQUEST or call.kind is GATHER
         if asks:
             self.asked[call.number] = call
-        if self._connection.session.is_active:
-            self._connection.session.keep((call.number if asks else call, b"" if asks else call.data, length))
+        self._connection.session.keep((call.number if asks else call, b"" if asks else call.data, length))
         self.writing.append(call)
         return length
 
@@ -149,11 +148,8 @@ class Calls:
         if (length := batch.overhead + max(map(len, batch.items))) > self._connection.max_frame:
             self._too_large(call, length, now)
             return 0
-        if call.data[5] != self.flags_of(call):  # it was made for another connection
-            call.data = batch.frames(self.flags_of(call))
         parts.append(call.data)
-        if self._connection.session.is_active:
-            self._connection.session.keep_all(call, batch.items, batch.overhead)
+        self._connection.session.keep_all(call, batch.items, batch.overhead)
         self.writing.append(call)
         return len(call.data)
 
@@ -234,7 +230,7 @@ class Calls:
             is_told = (self._connection.flows.lose_answer(link[0], link[1], text) if link
                        else source == call.destination)  # a caller has its timeout
             self._connection.discards.add(service, source, "link-lost", text, not is_told, call.destination)
-        if is_answer and (self._connection.address or not self._connection.session.is_active):
+        if is_answer and self._connection.address:
             self._connection.note("warning", "answer", f"an answer to {call.destination} was dropped: {why}")
         else:
             error = JetwayError("link-lost", f"{'an answer' if is_answer else 'a one-way envelope'} was lost: {why}")

@@ -9,7 +9,8 @@ import ssl
 import time
 import weakref
 from types import TracebackType
-from typing import Any, AsyncGenerator, AsyncIterable, Callable, Dict, Iterable, List, Optional, Sequence, Type, TypeVar
+from typing import (TYPE_CHECKING, Any, AsyncGenerator, AsyncIterable, Callable, Dict, Iterable, List, Optional,
+                    Sequence, Type, TypeVar)
 
 from . import map_worker, maps, pubsub, streams, trace
 from .batches import pack_batch
@@ -257,6 +258,13 @@ class Client:
     async def __aexit__(self, kind: Optional[Type[BaseException]], error: Optional[BaseException],
                         trace: Optional[TracebackType]) -> None:
         await self.close()
+
+    if not TYPE_CHECKING:  # a type checker shall find the mistake by itself
+
+        def __enter__(self, *_: object) -> None:
+            raise TypeError("jetway.Client is for asyncio: write `async with`, or use jetway.blocking.Client")
+
+        __exit__ = __enter__
 
     # Below: what `jetway.blocking` uses, too.
 

@@ -27,7 +27,7 @@ class Connected(NamedTuple):
 
 
 class HangUp(NamedTuple):
-    """An event: end the stream at once, and call Core.lost() with this reason."""
+    """An event: end the stream at once, and call Protocol.lost() with this reason."""
     reason: str
 
 
@@ -69,17 +69,15 @@ Event = Union[Call, Job, Connected, HangUp, GiveUp, Cancelled, Problem, Failed, 
 class Connection:
     """What the router has said of itself, the frames that go before all envelopes, and the timers."""
 
-    def __init__(self, has_session: bool) -> None:
+    def __init__(self) -> None:
         self.address = ""               # the connection's own address, while there is one
         self.machine = ""
-        self.has_calls = False          # the router takes CANCEL and `concurrency`
-        self.has_backlog = False        # it takes DISCARD, and limits what waits for each name
         self.max_frame = MAX_FRAME
         self.why = "not connected yet"
         self.refusal: JetwayError | None = None  # in place of a HELLO, on the connection before
         self.unsettled = Unsettled(lambda error, messages: self.events.append(Failed(error, messages)))
         self.flows = Flows()
-        self.session = Session(has_session, self.unsettled)
+        self.session = Session(self.unsettled)
         self.restart = Restart()
 
         self.out_of_time = False        # the drain has given up the jobs

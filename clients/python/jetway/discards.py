@@ -6,10 +6,9 @@ from collections.abc import Iterator
 
 import msgpack
 
-from .messages import DISCARD, ENVELOPE, frame
+from .messages import DISCARD, frame
 
 KINDS_MAX = 4096
-ERRORS_MAX = 65536  # at a time, beside an older router
 
 
 class Discards(dict[tuple[str, str, str, str, bool], tuple[str, int]]):
@@ -26,12 +25,3 @@ class Discards(dict[tuple[str, str, str, str, bool], tuple[str, int]]):
         for (service, source, answer_to, code, notifies), (message, count) in self.items():
             yield frame(DISCARD, msgpack.packb({"service": service, "source": source, "answerTo": answer_to,
                                                 "code": code, "message": message, "notify": notifies, "count": count}))
-
-    def errors(self) -> list[bytes]:
-        """For a router that knows no DISCARD. A service gets no error, since its handler would see it."""
-        frames: list[bytes] = []
-        for (service, source, answer_to, code, notifies), (message, count) in self.items():
-            if notifies and source.startswith("client-"):
-                error = {"code": code, "message": message, "destination": answer_to or service}
-                frames += [frame(ENVELOPE, msgpack.packb({"destination": source, "error": error}))] * count
-        return frames[:ERRORS_MAX]

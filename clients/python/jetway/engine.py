@@ -40,6 +40,7 @@ BLOCKED = 1.0           # seconds without a turn that are logged
 TIMER_SLACK = 0.002     # seconds that a timer can be early: uvloop rounds its clock and its delays
 MOST_WRITES = 64        # without a turn of the loop: a task that only sends must not keep the client from reading
 MOST_LAST_READS = 256   # from a connection that has broken
+WRONG_NAME = (62, 64)   # OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH and X509_V_ERR_IP_ADDRESS_MISMATCH
 LEVELS = {"info": logging.INFO, "warning": logging.WARNING, "error": logging.ERROR}
 
 
@@ -137,9 +138,6 @@ class Engine:
                 self._timer.cancel()
             self._timer, self._timer_due = self.loop.call_later(due - time.monotonic(), self._tick), due
         stream = self._stream
-        if stream is not None and core.reads(time.monotonic()) is stream.paused:
-            stream.paused = not stream.paused
-            (stream.transport.pause_reading if stream.paused else stream.transport.resume_reading)()
         if core.closed and not self._is_ending:
             self._end()
         elif lending is not None and has_ended_work and stream is not None and not stream.stalled and core.is_idle:
@@ -259,7 +257,7 @@ class Engine:
                 self.lose(None, f"no connection within {DIALLING:g} s")
             except ssl.SSLCertVerificationError as error:
                 advice = ("Give the router's machine name as tls_name, or in JETWAY_TLS_NAME"
-                          if "mismatch" in error.verify_message else "Name the CA that made the router's certificate: "
+                          if error.verify_code in WRONG_NAME else "Name the CA that made the router's certificate: "
                           "tls=ssl.create_default_context(cafile=...), or JETWAY_CA")
                 self.lose(None, f"{error.verify_message.rstrip('.')}. {advice}")
             except (FileNotFoundError, ConnectionRefusedError):
@@ -610,7 +608,6 @@ class _Stream(asyncio.BufferedProtocol):
 
     def __init__(self, engine: Engine) -> None:
         self.stalled = False            # the operating system takes no more bytes at the moment
-        self.paused = False             # the client doesn't read
         self._engine = engine
         self._buffer = memoryview(bytearray(256 << 10))  # always the same: a new one for each read takes longer
 
@@ -632,7 +629,7 @@ class _Stream(asyncio.BufferedProtocol):
     def read_rest(self) -> None:
         """asyncio stops reading when a write fails. The router's ACK and its RETURNs may still wait in the socket."""
         core, transport = self._engine.core, self.transport
-        if not (core.address and core.session.is_active) or transport.get_extra_info("sslcontext") is not None:
+        if not core.address or transport.get_extra_info("sslcontext") is not None:
             return
         connection = transport.get_extra_info("socket")
         if connection is None or not transport.is_closing() or os.name == "nt":  # there, a socket is no file

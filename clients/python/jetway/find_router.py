@@ -43,6 +43,8 @@ def parse_address(text: str) -> Address:
 
 def named_router(router: Optional[str]) -> Optional[Address]:
     """The router that is named here, or in $JETWAY_SOCKET. Raises ValueError for a wrong address."""
+    if not (router is None or isinstance(router, str)):
+        raise TypeError(f"the router's address must be a string, not {type(router).__name__}")
     name = router or os.environ.get("JETWAY_SOCKET")
     return parse_address(name) if name else None
 

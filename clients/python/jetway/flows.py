@@ -39,7 +39,7 @@ class Flows:
     """No handler may begin a message while `holds` is true, because a crash would then release a begun message."""
 
     def __init__(self) -> None:
-        self.is_on = False              # there is a connection, and its router takes PROGRESS
+        self.is_connected = False
         self.is_due = False             # report() should be written now
         self.holds = False
         self.has_news = False           # a report is due at `reported_at` plus REPORT_INTERVAL
@@ -53,13 +53,13 @@ class Flows:
         self._read = self._read_reported = 0
         self._swept_at = 0.0
 
-    def begin_connection(self, is_on: bool, is_first: bool) -> None:
-        self.is_on = is_on
-        self.is_due = self.holds = self._is_whole = is_on and not is_first
+    def begin_connection(self, is_first: bool) -> None:
+        self.is_connected = True
+        self.is_due = self.holds = self._is_whole = not is_first
         self._ahead, self._begun, self._read, self._read_reported, self._next = 1, 0, 0, 0, None
 
     def end_connection(self) -> None:
-        self.is_on = self.is_due = self.holds = False
+        self.is_connected = self.is_due = self.holds = False
 
     def start(self, name: str, number: int, is_shared: bool, *_: Any) -> None:
         """The next messages of the connection have this flow, from this number on."""
@@ -80,13 +80,13 @@ class Flows:
         flow, number = place
         flow.begun, flow.running[number], self._changed[flow] = number, None, None
         self._begun += 1
-        if self.is_on and (self._begun > self._ahead or is_out_of_turn):
+        if self.is_connected and (self._begun > self._ahead or is_out_of_turn):
             self.is_due = self.holds = True
 
     @property
     def room(self) -> int:
         """How many more messages may begin before the router must hear of them."""
-        return 0 if self.holds else self._ahead - self._begun if self.is_on else AHEAD_MAX
+        return 0 if self.holds else self._ahead - self._begun if self.is_connected else AHEAD_MAX
 
     def pass_through(self, places: list[Place]) -> None:
         """The same as begin() and finish() for each, within `room`."""
@@ -113,7 +113,7 @@ class Flows:
         """Fails a hairpin that has finished. Returns false if its flow is forgotten."""
         if (flow := self._by_name.get(name)) is not None:
             flow.fates.append([number, 1, FAILED, {"code": "link-lost", "message": why, "begun": True}])
-            self._changed[flow], self.has_news, self.is_due = None, True, self.is_on
+            self._changed[flow], self.has_news, self.is_due = None, True, self.is_connected
         return flow is not None
 
     def on_settled(self) -> None:

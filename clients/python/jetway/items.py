@@ -64,8 +64,8 @@ class Encoder:
     def encode(self, value: Any) -> Item:
         try:
             item = [BYTES, value] if type(value) is bytes else [PACKED, self._pack(value), *self._buffers]
-        except ValueError as error:
-            if "too large" not in str(error):  # msgpack says so at 4 GiB
+        except ValueError:
+            if not _has_oversized_part(value):  # msgpack refuses a part of 4 GiB
                 raise
             item = []
         finally:
@@ -89,6 +89,21 @@ class Encoder:
             if isinstance(value, kind) and type(value) is not int:
                 return convert(value)
         raise TypeError(f"a value of type {type(value).__name__} can't be sent")
+
+
+def _has_oversized_part(value: Any) -> bool:
+    """Whether a text or a buffer in the value is too large for an item. The value may contain itself."""
+    left, seen = [value], set()
+    while left:
+        part = left.pop()
+        if isinstance(part, (str, bytes, bytearray, memoryview)):
+            size = part.nbytes if isinstance(part, memoryview) else len(part)
+            if size > ITEM_SIZE_MAX:
+                return True
+        elif isinstance(part, (dict, list, tuple)) and id(part) not in seen:
+            seen.add(id(part))
+            left += [*part, *part.values()] if isinstance(part, dict) else part
+    return False
 
 
 def decode(item: Item) -> Any:

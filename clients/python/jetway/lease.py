@@ -60,7 +60,6 @@ class Lease:
         self._socket_lock = threading.Lock()
         self._borrower = threading.Lock()
         self._exchanges: list[Exchange] = []  # at most one; whoever pops it finishes it
-        self._has_session = core.session.is_active
         self._envelopes_left, self._bytes_left = core.session.room  # then the engine must send a PING
         self._begun: list[tuple[list[int], Written]] = []  # for the session, each with the result of its write
 
@@ -89,15 +88,14 @@ class Lease:
             fields[CALL_KEY] = self._core.key_offset + number
         packed = self._pack(data)
         call = Call(kind, number, fields["destination"], fields, packed, time.monotonic() + timeout, waiter)
-        settles = kind is SEND and as_message(call).mark and self._core.unsettled.is_on
+        settles = kind is SEND and as_message(call).mark
         frame = self._frame(fields, packed, SETTLES if settles else 0)
         if not frame or self._poller.poll(0):  # the router may have said HOLD or GOODBYE
             return None
         exchange = Exchange(call, frame)
         self._exchanges.append(exchange)
-        if self._has_session:
-            asks = kind is REQUEST
-            self._keep(exchange.written, (number if asks else call, b"" if asks else packed, len(frame)))
+        asks = kind is REQUEST
+        self._keep(exchange.written, (number if asks else call, b"" if asks else packed, len(frame)))
         self._use_socket(os.write, frame, exchange.written)
         if not exchange.written:
             return None
@@ -222,7 +220,7 @@ class Lease:
                 return False
             exchange.envelope = None
             self.uses += 1
-            if frame and self._has_session:
+            if frame:
                 answer = Call(ANSWER, 0, fields["destination"], fields, packed, 0.0, service)
                 answer.origin = origin_of(envelope, service, exchange.began)
                 self._keep([written], (answer, packed, len(frame)))

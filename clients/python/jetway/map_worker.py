@@ -67,7 +67,6 @@ async def answer(engine: Engine, job: Job, run: Any, error_of: Callable[[BaseExc
     envelope: Any = job.envelope
     memory = job.service.maps = job.service.maps or _Memory()
     if envelope.source in memory.suspended_callers:
-        envelope._parts = ()  # without `begun`, a caller of 0.4.0 would ignore the error
         raise JetwayError("cancelled", "an earlier call of this map has brought no item")
     cancellation_of(envelope).deadline = None  # it was for the beginning
     deadline = time.monotonic() + streams.JOIN_TIMEOUT

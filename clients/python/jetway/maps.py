@@ -174,7 +174,8 @@ class _Dispatcher(Caller):
                 await asyncio.sleep(REDIAL_PAUSE)
                 limit = UNABLE_HOLD if self.last_sent >= 0 else 2.0
                 if self._is_unserved_for(limit if self._timeout is None else min(limit, self._timeout)):
-                    raise JetwayError("unsupported", "a worker doesn't know maps: it needs Jetway 0.4.0 or later")
+                    raise JetwayError("unsupported", "a worker doesn't know maps: it needs `jetway serve`, or the "
+                                                     "Python or JavaScript library")
                 self._held, held = self._held + 1 - held, 1  # only after a pause does another call take its place
         finally:
             self._held -= held

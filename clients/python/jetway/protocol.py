@@ -14,26 +14,29 @@ handle `core.events`. Times are seconds of any clock that never goes back.
 
 from __future__ import annotations
 
+import contextlib
 import heapq
 import os
 import random
 import sys
-from typing import Any, Callable, Dict, List, Optional, Sequence, Tuple
+from typing import Any, Callable, Dict, List, Optional, Tuple
+
+import msgpack
 
 from .batches import SendBatch
 from .calls import ANSWER_WAITS, Calls
 from .connection import FOREVER, Cancelled, Connected, Connection, Failed, GiveUp, HangUp, Note, Problem
 from .messages import (ACK, BACKLOG, CALL_KEY, CANCEL, DETACH, ENVELOPE, FLOW, GOODBYE, HELLO, HOLD, MAX_FRAME, NIL,
-                       PING, PONG, PROGRESS, RENEW, RESUME, RETURN, SETTLED, SETTLES, TOPIC, WORK, Envelope, Frame,
+                       PING, PONG, PROGRESS, RENEW, RESUME, RETURN, SETTLED, SETTLES, TOPIC, WORK, Envelope,
                        FrameReader, JetwayError, Reply, UnreadableData, cancellation_of, frame, pack_data,
                        read_bare_envelope, read_envelope, unpack)
 from .records import ANSWER, GATHER, OF_TOPICS, REQUEST, SEND, SETTLE, Call, Job, Service, as_message
 from .restart import REDIAL_PAUSE, RESTART_WAITS, envelope_in
-from .services import INBOX_FULL, LONG_WAIT, Services, checked_headers
+from .services import Services, checked_headers
 from .topics import Topics
 
-__all__ = ["Call", "Connected", "Core", "Envelope", "Frame", "FrameReader", "GiveUp", "HangUp", "JetwayError", "Job",
-           "Cancelled", "Failed", "LONG_WAIT", "Note", "Problem", "Protocol", "Reply", "checked_headers", "FOREVER", "frame",
+__all__ = ["Call", "Connected", "Envelope", "FrameReader", "GiveUp", "HangUp", "JetwayError", "Job",
+           "Cancelled", "Failed", "Note", "Problem", "Protocol", "Reply", "checked_headers", "FOREVER", "frame",
            "read_envelope", "unpack"]
 
 THREE_KEYS = 0x83           # the first byte of such a map
@@ -45,7 +48,6 @@ FIRST_PAUSE = 0.1           # between later attempts; doubled each time
 LONGEST_PAUSE = 1.0
 LONGEST_NETWORK_PAUSE = 5.0
 
-SIGN_OF_LIFE = 1.0          # while the client doesn't read, it sends an unasked PONG so often
 NO_ROUTER_AGAIN = 60.0      # while there is no router, the log says so this often
 LAST_WORDS = 2.0            # seconds that the router has at least to read everything, and to close
 LAST_ARRIVALS = 0.5         # seconds of silence until which a client that has given up refuses what still arrives
@@ -64,6 +66,14 @@ def _program() -> str:
     return "python" if name[:1] in ("", "-") else str(name).encode(errors="replace").decode()
 
 
+def _has_numpy(data: Any) -> bool:
+    """Whether a value of numpy is among those that msgpack can't pack."""
+    modules: List[str] = []
+    with contextlib.suppress(Exception):
+        msgpack.packb(data, datetime=True, default=lambda value: modules.append(type(value).__module__))
+    return any(module.partition(".")[0] == "numpy" for module in modules)
+
+
 class Protocol(Connection):
     """A client of one router. It lives through any number of connections.
 
@@ -72,8 +82,8 @@ class Protocol(Connection):
     the program sends, and `Services` what it serves.
     """
 
-    def __init__(self, token: str = "", network: bool = False, has_session: bool = True) -> None:
-        super().__init__(has_session)
+    def __init__(self, token: str = "", network: bool = False) -> None:
+        super().__init__()
         self._calls = Calls(self)
         self._services = Services(self, self._calls)
         self.topics = Topics(lambda call: self.events.append(call), lambda error: self.events.append(Problem(error)),
@@ -86,7 +96,6 @@ class Protocol(Connection):
         self._reader = FrameReader()
         self._connection = 0            # counts connections
         self._streaming = False         # there is a stream
-        self._reading = True
         self._heard = 0.0               # when something came last
         self._greeted_at = 0.0
         self._attempts = 0              # to connect, since a connection was good
@@ -115,7 +124,7 @@ class Protocol(Connection):
         try:
             body = pack_data(self.pack, data)
         except TypeError as error:
-            if "numpy" in str(error) or "array(" in str(error):
+            if _has_numpy(data):
                 raise TypeError(f"{error}. Only client.map carries numpy arrays") from None
             raise
         return self._send(Call(GATHER if gather else REQUEST, number, destination, fields, body, deadline, waiter))
@@ -143,7 +152,7 @@ class Protocol(Connection):
         """
         calls = self._calls
         if (calls.count or calls.ready or calls.held or calls.writing or self.control or self._draining or
-                self._services.inbox or self._services.working > 1 or not self.address or not self.unsettled.is_on or
+                self._services.inbox or self._services.working > 1 or not self.address or
                 self.restart.is_under_way or self.flows.is_due or type(destination) is not str or
                 (self.topics.is_used and not self.topics.is_idle)):
             return None
@@ -178,12 +187,12 @@ class Protocol(Connection):
         """The call ends when all earlier messages are settled, with the error of the first one that has failed."""
         self._plain = None  # later messages must have a later mark
         if self._network:  # the router holds back good news until the first PING or PROGRESS
-            self.flows.is_due = self.flows.is_on
+            self.flows.is_due = self.flows.is_connected
         return self._calls.flush(Call(SETTLE, next(self.numbers), "", {}, b"", deadline, waiter))
 
     def report_progress(self) -> None:
         """The program ends without close(). The router must hear which messages are finished."""
-        self.flows.is_due = self.flows.is_on and (self.flows.is_due or self.flows.has_news)
+        self.flows.is_due = self.flows.is_connected and (self.flows.is_due or self.flows.has_news)
 
     def serve(self, name: str, handler: Any, entry: Dict[str, Any], concurrency: int, deadline: float,
               waiter: Any = None) -> Call:
@@ -209,7 +218,7 @@ class Protocol(Connection):
 
     def cancel_handler(self, call: Call) -> None:
         """Tells whoever works on a request that was written."""
-        if not self.has_calls or self.goodbye:
+        if self.goodbye:
             return
         cancel = frame(CANCEL, self.pack({"destination": call.destination, "id": call.number}))
         if self.restart.is_under_way:
@@ -219,7 +228,7 @@ class Protocol(Connection):
 
     def renew(self, job: Job) -> None:
         """Restarts the clock of the pool's `run_timeout`."""
-        if self.has_backlog and self.address and not (self.goodbye or self.restart.is_under_way):
+        if self.address and not (self.goodbye or self.restart.is_under_way):
             asked = job.envelope
             renewal = frame(RENEW, self.pack({"source": asked.reply_to or asked.source, "id": asked.id}))
             if renewal not in self.control:  # the router may not be reading
@@ -330,18 +339,15 @@ class Protocol(Connection):
 
     # What happens to the stream.
 
-    def connected(self, now: float, services: Sequence[Any] = ()) -> None:
+    def connected(self, now: float) -> None:
         self._connection += 1
         self._streaming = True
         self._reader = FrameReader(has_views=True)
         self._heard = now
-        hello: Dict[str, Any] = {"protocol": [1], "role": "service", "services": list(services), "calls": True}
+        hello: Dict[str, Any] = {"protocol": [1], "role": "service", "services": [], "calls": True, "backlog": True,
+                                 "topics": True, "flows": True, "session": self.session.id, "program": _program()}
         if self._token:
             hello["token"] = self._token
-        if self.session.id:
-            hello["session"] = self.session.id
-            hello["backlog"] = hello["topics"] = hello["flows"] = True
-            hello["program"] = _program()
         self.control = [frame(HELLO, self.pack(hello))]
         self.at(now + GREETING, self._no_greeting, self._connection)
 
@@ -355,9 +361,9 @@ class Protocol(Connection):
                     self._envelope(body, flags, now)
                 elif kind == TOPIC and self.address:
                     self.topics.received(body)
-                elif kind == FLOW and self.flows.is_on:
+                elif kind == FLOW and self.address:
                     self.flows.start(*unpack(body))
-                elif kind == SETTLED and self.flows.is_on:
+                elif kind == SETTLED and self.address:
                     self.unsettled.settle(unpack(body))
                     self.flows.on_settled()
                 elif kind == PING:
@@ -366,21 +372,21 @@ class Protocol(Connection):
                     self._pong(body)
                 elif kind == HELLO and not self.address:
                     hello = unpack(body)
-                    if hello.get("flows") is not True and self.session.id:
+                    if hello.get("flows") is not True:
                         return self._refuse_router()
                     self._greeted(hello, now)
                 elif kind == HOLD:
                     self._on_hold(unpack(body), now)
                 elif kind == RESUME:
                     self._on_resume(unpack(body)["destination"], now)
-                elif kind == BACKLOG and self.has_backlog:
+                elif kind == BACKLOG and self.address:
                     self._services.send_backlog(now)
                 elif kind == CANCEL:
                     self._services.cancelled(unpack(body), now)
                 elif kind == GOODBYE:
                     self._dismissed(unpack(body))
                     return
-                elif self.address and self.session.is_active:
+                elif self.address:
                     self._session_frame(kind, body, now)
                 # Other kinds are skipped. Later versions may add some.
         except (JetwayError, ValueError, TypeError, KeyError, AttributeError) as error:
@@ -410,8 +416,7 @@ class Protocol(Connection):
             self._calls.fail_written(f"the connection to the router broke: {reason}")
         if greeted and restarts:
             self.at(now + RESTART_WAITS, self._no_next_router, self.session.greetings)
-            self.at(now + ANSWER_WAITS, self._forget_kept, self.session.greetings)
-        elif greeted and self.session.is_active:
+        if greeted:
             self.at(now + ANSWER_WAITS, self._forget_kept, self.session.greetings)
         self.topics.lost(reason, self._said_no, unsent)
         self._calls.make_ready(sorted(waiting, key=lambda call: call.rank))
@@ -464,7 +469,7 @@ class Protocol(Connection):
                 self.goodbye = "taken"
                 self._calls.give_up_held_answers()
                 self._report_discards()
-                if self.flows.is_on and (self.flows.has_news or self.unsettled):
+                if self.flows.has_news or self.unsettled:
                     self.queue_frame(PROGRESS, self.flows.report(now, is_closing=True))
                 parts += self.control
                 parts.append(frame(GOODBYE, self.pack({"code": "shutdown", "message": "the client ends"})))
@@ -517,30 +522,17 @@ class Protocol(Connection):
         """take() has returned GOODBYE: close the sending half of the stream, and read the rest."""
         return self.goodbye == "taken"
 
-    def reads(self, now: float) -> bool:
-        """Whether to read from the stream. Not reading is the only backpressure that an older router knows."""
-        full = not self.has_backlog and self._services.inbox > (INBOX_FULL if self._reading else INBOX_FULL // 2)
-        # A handler that asks others would wait for an answer that nobody reads.
-        reading = not full or self._calls.count > 0 or self._draining or not self.address or self.restart.is_under_way
-        reading = reading or any(service.waiting.aside for service in self._services.by_name.values())
-        if self._reading and not reading:
-            self.at(now + SIGN_OF_LIFE, self._sign_of_life, self._connection)
-        self._reading = reading
-        return reading
-
     # Frames from the router.
 
     def _greeted(self, hello: Any, now: float) -> None:
         self.machine = hello.get("machineId", "")
-        self.has_calls = hello.get("calls") is True
-        self.has_backlog = hello.get("backlog") is True
         self.max_frame = hello.get("limits", {}).get("maxFrame", MAX_FRAME)
         self._reader.max_frame = max(MAX_FRAME, self.max_frame)
         self.address = hello["address"]
         self.refusal = None
         self._greeted_at = now
         self._go_on(hello, now)
-        self.topics.greeted(hello.get("topics") is True, self.max_frame, now, self.flows.is_on)
+        self.topics.greeted(self.max_frame, now)
         if not self._draining:
             for service in self._services.by_name.values():
                 self._services.attach(service)
@@ -571,21 +563,13 @@ class Protocol(Connection):
     def _silence(self, connection: int, now: float) -> None:
         if connection != self._connection:
             return
-        if now - self._heard >= SILENCE_ENDS and self._reading:
+        if now - self._heard >= SILENCE_ENDS:
             self._hang_up(f"nothing came from the router for {SILENCE_ENDS:g} s")
             return
         if now - self._heard >= SILENCE_ASKS:
             self.control.append(frame(PING, NIL))
         next_look = self._heard + SILENCE_ASKS
         self.at(next_look if next_look > now else now + SILENCE_ASKS, self._silence, connection)
-
-    def _sign_of_life(self, connection: int, now: float) -> None:
-        if connection == self._connection and not self._reading:
-            self.control.append(frame(PONG, NIL))
-            if self.session.is_active:
-                self._services.send_work(now)
-            self._heard = now  # its frames wait unread
-            self.at(now + SIGN_OF_LIFE, self._sign_of_life, connection)
 
     def _on_hold(self, hold: Any, now: float) -> None:
         if hold["destination"] == "*":
@@ -598,12 +582,8 @@ class Protocol(Connection):
         self._calls.resume(destination, now)
 
     def _report_discards(self) -> None:
-        frames = list(self.discards.frames()) if self.has_backlog else self.discards.errors()
+        self.control += self.discards.frames()
         self.discards.clear()
-        self.control += frames
-        if not self.has_backlog and self.session.is_active:
-            for envelope in frames:  # they count, but aren't sent again
-                self.session.keep((0, b"", len(envelope)))
 
     def _pong(self, value: bytes) -> None:
         if self._services.take_pong(value):
@@ -641,7 +621,7 @@ class Protocol(Connection):
         is_continued = self.session.is_continued_by(hello)
         if is_continued:
             # The router may have continued the session on a connection whose HELLO never came.
-            earlier = hello.get("earlier") if self.unsettled.is_on else None
+            earlier = hello.get("earlier")
             self._calls.queue_untaken(earlier - self.unsettled.earlier if earlier else hello["received"], now)
             for service in self._services.by_name.values():
                 service.attached = service.was_attached
@@ -649,13 +629,12 @@ class Protocol(Connection):
             self._calls.fail_written("the router has restarted, and doesn't continue the session")
         again, cancels = self.restart.end()
         self._calls.make_ready([*again, *self._calls.ready.values()])
-        self.session.begin_connection(hello)
-        has_flows = self.session.is_active and hello.get("flows") is True
-        self.unsettled.begin_connection(has_flows, hello.get("earlier") or 0)
-        self.flows.begin_connection(has_flows, self.session.greetings == 1)
+        self.session.begin_connection()
+        self.unsettled.begin_connection(hello.get("earlier") or 0)
+        self.flows.begin_connection(self.session.greetings == 1)
         if self.flows.is_due:  # before any ATTACH, so that the router can restore its flows
             self.queue_frame(PROGRESS, self.flows.report(now))
-        if self.session.is_active and self.session.greetings > 1:
+        if self.session.greetings > 1:
             self._services.send_work(now, lists_jobs=True)
         if is_continued:
             self.control += cancels
@@ -726,10 +705,7 @@ class Protocol(Connection):
         if not self._draining or self.out_of_time:
             return
         self.out_of_time = True
-        if self.has_backlog or self._services.inbox > INBOX_FULL // 2:
-            self.at(now + LAST_ARRIVALS, self._last_arrivals, now + ROUTER_WAITS)
-        else:
-            self._detached = b""
+        self.at(now + LAST_ARRIVALS, self._last_arrivals, now + ROUTER_WAITS)
         if self.goodbye:
             self.at(now + LAST_WORDS, self._cut_off, self._connection)
         self._services.give_up_jobs(now)
@@ -768,6 +744,3 @@ class Protocol(Connection):
         self._calls.close()
         if self.goodbye != "taken":
             self.unsettled.fail_all("the client was closed while its router was away")
-
-
-Core = Protocol

@@ -17,13 +17,9 @@ from .records import SERVE, Call, Job, Service, answer_fields, is_one_way, origi
 from .unsettled import FAILED, RAISED, RELEASED
 from .work import Progress
 
-INBOX_FULL = 8 << 20        # bytes that wait for handlers: then the client stops reading from an older router
-INBOX_MOST = 32 << 20       # then it refuses
 LONG_WAIT = 5.0             # an envelope that waited so long for its handler is logged
 LONG_WORK = 60.0            # and a handler that works so long
 GIVEN_UP = {**BEGUN, "causeCode": "given-up"}
-# Another copy of the refused envelope may have run. With the cause, a pool still runs the job again.
-MARKS_OF_DUPLICATE = {"no-instance": GIVEN_UP, "overloaded": BEGUN}
 
 
 def checked_headers(headers: dict[str, str]) -> dict[str, str]:
@@ -43,7 +39,7 @@ class Services:
         self.inbox = 0                  # bytes that wait for handlers
         self.working = 0                # handlers at work
         self.handled = 0                # jobs whose handler has finished, or will never run
-        self.is_deep = False            # programs that make calls have always had room for a longer backlog
+        self.is_deep = False            # a program that makes calls gets room for a longer backlog
         self._finished = 0              # `finished` of the latest WORK
         self._held: list[Job] = []      # they begin when the router has heard of them
         self._watching = False          # a timer for _watch() is set
@@ -75,8 +71,7 @@ class Services:
         """Each name has an ATTACH of its own, so that a refusal is about one name. It comes before the PONG."""
         service.refusal = None
         service.attached = True  # what follows the ATTACH can already use the name
-        slots = {"concurrency": service.concurrency} if self._connection.has_calls else {}
-        self._connection.queue_frame(ATTACH, {"services": [{**service.entry, **slots}]})
+        self._connection.queue_frame(ATTACH, {"services": [{**service.entry, "concurrency": service.concurrency}]})
         self.attaching[self._connection.queue_ping()] = service
 
     def attached(self, service: Service) -> None:
@@ -139,8 +134,6 @@ class Services:
         service = self.by_name.get(envelope.destination) or self.service_of(envelope.destination)
         if service is None or self._connection.out_of_time:
             self.discard(envelope, service, now, JetwayError("no-instance", "the service has just ended"), place=place)
-        elif self.inbox + size > INBOX_MOST and not self._connection.has_backlog:
-            self.discard(envelope, service, now, JetwayError("overloaded", "too much waits for this service"))
         else:
             if not self._watching:
                 self._start_watching(now)
@@ -215,13 +208,13 @@ class Services:
         had_news = flows.has_news
         flows.finish(place, kind, error)
         if now >= flows.reported_at + REPORT_INTERVAL:
-            flows.is_due = flows.is_on
+            flows.is_due = flows.is_connected
         elif not had_news:
             self._connection.at(flows.reported_at + REPORT_INTERVAL, self._report_news, None)
 
     def _report_news(self, _: None, now: float) -> None:
         flows = self._connection.flows
-        flows.is_due = flows.is_on and (flows.is_due or flows.has_news)
+        flows.is_due = flows.is_connected and (flows.is_due or flows.has_news)
 
     def _lacks_room_for(self, job: Job, now: float) -> bool:
         """Whether its answer would join those that wait."""
@@ -306,8 +299,9 @@ class Services:
         if arrived is None and is_one_way(envelope):
             self._connection.note("warning", "discarded",
                                   f"discarded a message from {envelope.source} to {name}: {why}")
-        if envelope.duplicate and MAP_HEADER not in envelope.headers:  # a map's call has no item yet
-            marks = marks or MARKS_OF_DUPLICATE.get(why.code)
+        # Another copy may have run, but a map's call has no item yet. With this cause, a pool still runs the job again.
+        if envelope.duplicate and why.code == "no-instance" and MAP_HEADER not in envelope.headers:
+            marks = marks or GIVEN_UP
         self._answer(envelope, service, now, None, why, arrived, marks)
 
     def _answer(self, envelope: Envelope, service: Service | None, now: float, data: Any,

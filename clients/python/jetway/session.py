@@ -27,12 +27,9 @@ Written = tuple[Union[Call, int], bytes, int]
 
 
 class Session:
-    """A client that never connects again has no session: its `id` is empty."""
-
-    def __init__(self, is_wanted: bool, unsettled: Unsettled) -> None:
+    def __init__(self, unsettled: Unsettled) -> None:
         self._unsettled = unsettled
-        self.id = os.urandom(16) if is_wanted else b""
-        self.is_active = False  # the latest HELLO of a router had `jobs`
+        self.id = os.urandom(16)
         self.greetings = 0
         self._kept: deque[Written] = deque()
         self._count = self._size = 0  # of all envelopes of this connection
@@ -40,10 +37,9 @@ class Session:
         self._dropped_size = 0  # of those that are no longer kept
 
     def is_continued_by(self, hello: dict[str, Any]) -> bool:
-        return self.is_active and hello.get("session") == self.id
+        return hello.get("session") == self.id
 
-    def begin_connection(self, hello: dict[str, Any]) -> None:
-        self.is_active = bool(self.id) and hello.get("jobs") is True
+    def begin_connection(self) -> None:
         self.greetings += 1
         self.clear()
 
@@ -91,8 +87,7 @@ class Session:
     def ping(self) -> bytes:
         """The frame whose PONG confirms all envelopes so far.
 
-        Beyond the bound, the oldest envelopes are forgotten. Waiting for the PONG instead would deadlock a client
-        that has stopped reading.
+        Beyond the bound, the oldest envelopes are forgotten, so that writing never waits for a PONG.
         """
         self._pinged_count, self._pinged_size = self._count, self._size
         while len(self._kept) > 1 and self._size - self._dropped_size + KEPT_OVERHEAD * len(self._kept) > KEPT_SIZE_MAX:

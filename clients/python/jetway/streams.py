@@ -20,7 +20,6 @@ from .tasks import start_task, with_timeout
 FILE_READ_SIZE = 256 << 10
 JOIN_TIMEOUT = 30.0  # for the handler's connection to its caller
 STOPPING = ("shutdown", "restarting")  # codes of a GOODBYE in place of the HELLO: the router will be back
-TICKET_USED = "the caller no longer waits"  # stays for programs that import it
 
 closing: set[asyncio.Task[Any]] = set()  # the loop itself doesn't keep tasks alive
 
@@ -143,8 +142,7 @@ async def _join(
 
     if channel.error is not None:
         raise not_run(channel.error)
-    if channel.router is None or channel.router.get("calls") is not True:
-        raise not_run(JetwayError("unsupported", "this machine's router is too old for streamed calls"))
+    assert channel.router is not None
     answer = loop.create_future()
     answer.add_done_callback(on_answer)
     engine.take_back()

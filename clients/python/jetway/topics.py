@@ -64,7 +64,7 @@ class Topics:
     def publish(self, name: str, message: Publication, now: float, deadline: float, waiter: Any) -> Call:
         """The call ends when the message is written or kept, and for a new name when the router has accepted it."""
         self._check_usable()
-        if (self._is_connected or (self._absence and message[1])) and not self._fits(message):
+        if (self._is_connected or self._absence) and not self._fits(message):
             raise self._refusal_of(message)
         self.has_published = True
         if not any(call.kind is PUBLISH for call in self._unwritten.values()):
@@ -117,18 +117,13 @@ class Topics:
 
     # What happens to the connection.
 
-    def greeted(self, has_topics: bool, max_frame: int, now: float, has_numbers: bool = False) -> None:
-        self._is_connected, self._absence, self._refusal = has_topics, "", None
+    def greeted(self, max_frame: int, now: float) -> None:
+        self._is_connected, self._absence, self._refusal = True, "", None
         self._must_restore = self.has_published
         self.outbox.batch.data_size_max = max_frame - FRAME_RESERVE
-        self._control += self._unconfirmed.begin_connection(has_topics and has_numbers, max_frame)
-        if not has_topics:
-            self._refusal = JetwayError("unsupported", "this router has no topics: upgrade it to 0.5.0 or newer")
-            self._give_up(self._refusal, "unsupported")
+        self._control += self._unconfirmed.begin_connection(max_frame)
         for subscriber in list(self._subscribers.values()):
-            if self._refusal:
-                self._end_subscription(subscriber, self._refusal)
-            elif subscriber.was_sent:
+            if subscriber.was_sent:
                 self._to_repeat.append(subscriber)
             else:
                 self._send_subscription(subscriber, now)
@@ -207,7 +202,7 @@ class Topics:
         self._report_drops()
         self._taken = self.outbox.take()
         size_max = self.outbox.batch.data_size_max
-        for message in [one for one in self._taken if not 0 < len(one[1]) <= size_max and not self._fits(one)]:
+        for message in [one for one in self._taken if len(one[1]) > size_max]:
             self._taken.remove(message)
             self._refuse(checked_name(message[0]), self._refusal_of(message), self._unwritten)
         if self._must_restore:
@@ -238,11 +233,9 @@ class Topics:
             self._on_error(error)
 
     def _fits(self, message: Publication) -> bool:
-        return len(message[1]) <= self.outbox.batch.data_size_max if message[1] else self._unconfirmed.is_on
+        return len(message[1]) <= self.outbox.batch.data_size_max
 
     def _refusal_of(self, message: Publication) -> JetwayError:
-        if not message[1]:
-            return not_run(_error(message[0], "unsupported", "this router can't end a value: upgrade it to 0.6.0"))
         return not_run(_error(message[0], "too-large", f"the data has {len(message[1])} bytes, and the router takes "
                                                        f"{self.outbox.batch.data_size_max}"))
 

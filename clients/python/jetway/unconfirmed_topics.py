@@ -12,28 +12,24 @@ from .publications import KEPT_SIZE_MAX, OVERHEAD, topic_frame
 
 class UnconfirmedTopics:
     def __init__(self) -> None:
-        self.is_on = False  # a router before 0.6.0 would publish a repeated message twice
         self._kept: deque[tuple[int, int, bytes]] = deque()  # the first number, the count, and the frame
         self._size = 0
         self._next = self._unwritten = 1
         self._is_announced = False
 
-    def begin_connection(self, is_on: bool, max_frame: int) -> list[bytes]:
-        self.is_on, self._is_announced = is_on, False
-        if not is_on:
-            self.confirm(self._next)
+    def begin_connection(self, max_frame: int) -> list[bytes]:
+        self._is_announced = False
         return [part for first, _, frame in self._kept if len(frame) <= max_frame
                 for part in (topic_frame("from", first, True), frame)]
 
     def announce(self) -> list[bytes]:
         """What goes before a frame of messages or restored values."""
-        is_due, self._is_announced = self.is_on and not self._is_announced, True
+        is_due, self._is_announced = not self._is_announced, True
         return [topic_frame("from", self._next, False)] if is_due else []
 
     def keep(self, frame: bytes, count: int) -> None:
-        if self.is_on:
-            self._kept.append((self._next, count, frame))
-            self._size += len(frame) + OVERHEAD
+        self._kept.append((self._next, count, frame))
+        self._size += len(frame) + OVERHEAD
         self._next += count
         while self._size > KEPT_SIZE_MAX and len(self._kept) > 1:
             self._size -= len(self._kept.popleft()[2]) + OVERHEAD

@@ -80,7 +80,6 @@ class Unsettled:
     """Keeps each message under its number in the session, and notes failures for the flushes that wait."""
 
     def __init__(self, on_failed: Callable[[JetwayError, list[Kept]], None]) -> None:
-        self.is_on = False
         self.earlier = 0                # envelopes that the earlier connections of the session have brought
         self.flushes: list[Call] = []   # each waits for the messages before it
         self._on_failed = on_failed
@@ -92,18 +91,13 @@ class Unsettled:
     def __bool__(self) -> bool:
         return bool(self._kept)
 
-    def begin_connection(self, is_on: bool, earlier: int) -> None:
-        if not (is_on and earlier):
+    def begin_connection(self, earlier: int) -> None:
+        if not earlier:
             self.fail_all("the router has restarted, and doesn't continue the session")
-        self.is_on, self.earlier, self._has_data_from = is_on, earlier, min(self._has_data_from, earlier)
+        self.earlier, self._has_data_from = earlier, min(self._has_data_from, earlier)
 
     def add(self, count: int, call: Call, items: list[bytes]) -> None:
         """The connection has had `count` envelopes before these."""
-        if not self.is_on:
-            if self.flushes or self._unheard is None:
-                self.note(call, JetwayError("unsupported", "this machine's router is too old to say whether "
-                                                           "messages are handled"))
-            return
         first = self.earlier + count + 1
         if not self._kept:
             self._has_data_from = first

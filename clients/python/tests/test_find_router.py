@@ -29,6 +29,12 @@ class Names(unittest.TestCase):
             with self.subTest(text), self.assertRaisesRegex(ValueError, "write unix:///path"):
                 Client(text)
 
+    def test_a_misused_client_says_what_is_wrong(self):
+        with self.assertRaisesRegex(TypeError, "must be a string, not PosixPath"):
+            Client(pathlib.PosixPath("/run/a.sock"))
+        with self.assertRaisesRegex(TypeError, "write `async with`"), Client("/run/a.sock"):
+            pass
+
     def test_the_argument_wins_over_the_environment(self):
         with mock.patch.dict(os.environ, JETWAY_SOCKET="/run/b.sock"):
             self.assertEqual(named_router("/run/a.sock"), Address(path="/run/a.sock"))

@@ -6,7 +6,7 @@ from unittest import mock
 
 import msgpack
 from jetway import items
-from jetway.messages import DATA, VALUE, frame
+from jetway.messages import DATA, VALUE, JetwayError, frame
 
 
 def cut(data, dice):
@@ -14,6 +14,17 @@ def cut(data, dice):
         size = dice.randint(1, dice.choice((10, 400)))
         yield data[:size]
         data = data[size:]
+
+
+class Encoding(unittest.TestCase):
+    @mock.patch.object(items, "ITEM_SIZE_MAX", 100)
+    def test_only_a_value_that_msgpack_refuses_for_its_size_is_too_large(self) -> None:
+        encoder, circle = items.Encoder(copies=False), [b"small"]
+        circle.append(circle)
+        self.assertRaises(ValueError, encoder.encode, circle)
+        with mock.patch.object(encoder, "_pack", side_effect=ValueError), self.assertRaises(JetwayError) as caught:
+            encoder.encode({"parts": [bytes(101)]})
+        self.assertEqual(caught.exception.code, "too-large")
 
 
 class Reading(unittest.IsolatedAsyncioTestCase):

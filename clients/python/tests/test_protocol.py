@@ -9,10 +9,11 @@ import unittest
 import msgpack
 
 from jetway import protocol
-from jetway.protocol import Call, Connected, Core, GiveUp, HangUp, JetwayError, Job, Note, Problem, frame
+from jetway.protocol import Call, Connected, GiveUp, HangUp, JetwayError, Job, Note, Problem, Protocol, frame
 
 KINDS = {"HELLO": 1, "ENVELOPE": 2, "PING": 5, "PONG": 6, "ATTACH": 7, "DETACH": 8, "HOLD": 9, "RESUME": 10,
-         "GOODBYE": 11, "ACK": 4, "CANCEL": 18, "WORK": 20, "RETURN": 21}
+         "GOODBYE": 11, "ACK": 4, "CANCEL": 18, "WORK": 20, "RETURN": 21,
+         "DISCARD": 24, "PROGRESS": 29}
 NAMES = {number: name for name, number in KINDS.items()}
 
 TABLES = {
@@ -44,7 +45,7 @@ TABLES = {
     "a cancelled request is forgotten": """
         up                          ->
         request a adder             -> ENVELOPE to adder
-        cancel a                    -> a is None
+        cancel a                    -> CANCEL, a is None
         answer a 1                  ->
         after 60                    ->
         """,
@@ -75,7 +76,7 @@ TABLES = {
         lost                        -> a fails link-lost
         request c adder             ->
         connect                     -> HELLO
-        greet client-2@m            -> connected as client-2@m, ENVELOPE to printer, ENVELOPE to adder
+        greet client-2@m            -> connected as client-2@m, PROGRESS, WORK, ENVELOPE to printer, ENVELOPE to adder
         answer b 2                  -> b is 2
         answer c 3                  -> c is 3
         """,
@@ -86,7 +87,7 @@ TABLES = {
         unsent                      ->
         connect                     -> HELLO
         flow                        ->
-        greet client-2@m            -> connected as client-2@m, ENVELOPE to adder
+        greet client-2@m            -> connected as client-2@m, PROGRESS, WORK, ENVELOPE to adder
         """,
     "without a router, calls fail in time": """
         request a adder 2           ->
@@ -101,6 +102,16 @@ TABLES = {
         goodbye forbidden           -> hang up
         lost                        -> a fails forbidden
         request b adder             -> b fails forbidden
+        connect                     -> HELLO
+        greet client-1@m            -> connected as client-1@m
+        request c adder             -> ENVELOPE to adder
+        """,
+    "an older router is left, and calls fail at once until a newer one greets": """
+        request a adder             ->
+        connect                     -> HELLO
+        greet_without_flows         -> hang up
+        lost                        -> a fails version
+        request b adder             -> b fails version
         connect                     -> HELLO
         greet client-1@m            -> connected as client-1@m
         request c adder             -> ENVELOPE to adder
@@ -163,7 +174,7 @@ TABLES = {
         pong                        -> t is None
         lost                        ->
         connect                     -> HELLO
-        greet client-2@m            -> connected as client-2@m, ATTACH adder, PING, ATTACH printer, PING
+        greet client-2@m            -> connected as client-2@m, PROGRESS, WORK, ATTACH adder, PING, ATTACH printer, PING
         forbid                      ->
         pong                        -> problem forbidden
         pong                        ->
@@ -202,7 +213,7 @@ TABLES = {
         """,
     "an envelope for nobody is refused": """
         up                          ->
-        arrives adder 1             -> answer no-instance to 1
+        arrives adder 1             -> DISCARD, answer no-instance to 1
         """,
     "the answer of a handler that outlives its connection waits for the next one": """
         serving adder               ->
@@ -210,14 +221,14 @@ TABLES = {
         lost                        ->
         finish adder 10             ->
         connect                     -> HELLO
-        greet client-2@m            -> connected as client-2@m, ATTACH adder, PING, answer 10 to 1
+        greet client-2@m            -> connected as client-2@m, PROGRESS, WORK, ATTACH adder, PING, answer 10 to 1
         """,
     "an answer doesn't wait for ever": """
         serving adder               ->
         arrives adder 1             -> adder handles 1
         hold client-9@m             ->
         finish adder 10             ->
-        after 30                    ->
+        after 30                    -> DISCARD
         resume client-9@m           ->
         """,
     "PINGs are answered at once": """
@@ -253,7 +264,7 @@ TABLES = {
         arrives adder 2             ->
         close 8                     -> DETACH adder, PING
         pong                        ->
-        after 8                     -> give up 1, answer no-instance to 2, answer failed to 1, GOODBYE
+        after 8                     -> give up 1, DISCARD, DISCARD, answer no-instance to 2, answer failed to 1, GOODBYE
         finish adder 10             ->
         lost                        -> closed
         """,
@@ -261,7 +272,8 @@ TABLES = {
         serving adder               ->
         arrives adder 1             -> adder handles 1
         close 8                     -> DETACH adder, PING
-        hurry                       -> give up 1, answer failed to 1, GOODBYE
+        hurry                       -> give up 1, DISCARD, answer failed to 1
+        after 0.5                   -> GOODBYE
         hurry                       -> closed
         """,
     "close doesn't wait for a router that reads nothing": """
@@ -280,7 +292,7 @@ class Play:
     """Plays the lines of a table with a core, on a clock of its own. Notes for the log are no effects."""
 
     def __init__(self, network=False):
-        self.core, self.now = Core(network=network), 100.0
+        self.core, self.now = Protocol(network=network), 100.0
         self.calls, self.jobs, self.pings, self.effects = {}, [], [], []
         self.address, self.closed = "", False
         self.stalling = self.stalled = False  # the operating system will take, or has taken, no more bytes
@@ -415,9 +427,13 @@ class Play:
     def envelope(self, **fields):
         self.frame("ENVELOPE", fields)
 
-    def greet(self, address):
+    def greet(self, address, **more):
         self.address = address
-        self.frame("HELLO", {"protocol": [1], "role": "router", "machineId": "m", "address": address})
+        features = dict.fromkeys(("calls", "jobs", "backlog", "topics", "flows"), True)
+        self.frame("HELLO", {"protocol": [1], "role": "router", "machineId": "m", "address": address, **features, **more})
+
+    def greet_without_flows(self):
+        self.greet("client-1@m", flows=None)
 
     def up(self):
         for text in ("connect", "greet client-1@m"):
@@ -482,7 +498,7 @@ class Tables(unittest.TestCase):
 class Connections(unittest.TestCase):
     def test_the_first_attempt_is_at_once_and_later_pauses_grow(self):
         for network, expected in ((False, [0, 0.1, 0.2, 0.4, 0.8, 1, 1]), (True, [0, 0.1, 0.2, 0.4, 0.8, 1.6, 3.2, 5, 5])):
-            core = Core(network=network)
+            core = Protocol(network=network)
             for pause in expected:
                 self.assertAlmostEqual(core.lost("a test", 0.0), pause, delta=0.2 * pause)
 
@@ -500,26 +516,6 @@ class Connections(unittest.TestCase):
         self.assertEqual(play.line("after 5"), ["PING"])
         self.assertEqual(play.line("after 4.9"), ["PING"])
         self.assertEqual(play.line("after 0.3"), ["hang up"])
-
-    def test_while_too_much_waits_it_stops_reading_and_shows_signs_of_life(self):
-        play = Play()
-        play.serving("slow")
-        filler = {"filler": "x" * (1 << 20)}
-        for number in range(8):
-            self.assertTrue(play.core.reads(play.now))
-            play.envelope(source="client-9@m", destination="slow", headers=filler, data=number)
-        play.envelope(source="client-9@m", destination="slow", headers=filler, data=8)
-        self.assertFalse(play.core.reads(play.now))
-        play.settle()
-        play.effects.clear()
-        self.assertEqual(play.line("after 2.5"), ["PONG", "PONG"])
-        play.line("request a adder")
-        self.assertTrue(play.core.reads(play.now), "a call waits for its answer")
-        play.line("answer a 1")
-        for _ in range(5):
-            self.assertFalse(play.core.reads(play.now))
-            play.line("finish slow 0")
-        self.assertTrue(play.core.reads(play.now))
 
     def test_timers_of_ended_calls_are_thrown_away(self):
         play = Play()
@@ -540,6 +536,13 @@ class Connections(unittest.TestCase):
 
 
 class Frames(unittest.TestCase):
+    def test_only_a_value_of_numpy_gets_the_hint_about_maps(self):
+        array = type("ndarray", (), {"__module__": "numpy"})()
+        for data, has_hint in (({"image": [array]}, True), ({"image": {1}}, False)):
+            with self.assertRaises(TypeError) as caught:
+                Protocol().request("adder", data, None, 0, 1)
+            self.assertEqual("Only client.map" in str(caught.exception), has_hint)
+
     def test_data_that_cannot_be_unpacked_leaves_the_other_fields(self):
         body = (b"\x83" + msgpack.packb("id") + b"\x07" + msgpack.packb("destination") + msgpack.packb("adder") +
                 msgpack.packb("data") + b"\xc1")

@@ -4,7 +4,7 @@ import unittest
 
 import msgpack
 from jetway import session
-from jetway.protocol import Core, Note
+from jetway.protocol import Note, Protocol
 from test_protocol import Play, check_tables
 
 TABLES = {
@@ -25,11 +25,11 @@ TABLES = {
         ack 1                       ->
         lost                        ->
         after 4                     ->
-        continues 1                 -> HELLO, connected as client-1@m, WORK
+        continues 1                 -> HELLO, connected as client-1@m, PROGRESS, WORK
         ack 0                       ->
         lost                        ->
         after 5.9                   ->
-        continues 0                 -> HELLO, connected as client-1@m, WORK
+        continues 0                 -> HELLO, connected as client-1@m, PROGRESS, WORK
         answer a 1                  -> a is 1
         """,
     "one-way envelopes and answers wait 30 s, and are then reported": """
@@ -42,19 +42,19 @@ TABLES = {
         after 29.9                  ->
         after 0.1                   -> problem link-lost, problem link-lost
         """,
-    "without an ACK, what was written is forgotten quietly": """
+    "without an ACK, a message is reported after 30 s, and is not sent again": """
         up                          ->
         send a printer              -> ENVELOPE to printer, a is None
         lost                        ->
-        after 30                    ->
-        continues 0                 -> HELLO, connected as client-1@m, WORK
+        after 30                    -> problem link-lost
+        continues 0                 -> HELLO, connected as client-1@m, PROGRESS, WORK
         """,
     "what the operating system has refused is sent once": """
         up                          ->
         stall                       ->
         send a printer              -> ENVELOPE to printer
         unsent                      ->
-        continues 0                 -> HELLO, connected as client-1@m, WORK, ENVELOPE to printer, a is None
+        continues 0                 -> HELLO, connected as client-1@m, PROGRESS, WORK, ENVELOPE to printer, a is None
         """,
     "what is being written at the ACK is sent once more": """
         up                          ->
@@ -62,14 +62,14 @@ TABLES = {
         send a printer              -> ENVELOPE to printer
         ack 0                       -> a is None
         unsent                      ->
-        continues 0                 -> HELLO, connected as client-1@m, WORK, ENVELOPE to printer
+        continues 0                 -> HELLO, connected as client-1@m, PROGRESS, WORK, ENVELOPE to printer
         """,
     "a send that has failed is not sent again": """
         up                          ->
         stall                       ->
         send a printer              -> ENVELOPE to printer
         lost                        -> a fails link-lost
-        continues 0                 -> HELLO, connected as client-1@m, WORK
+        continues 0                 -> HELLO, connected as client-1@m, PROGRESS, WORK
         """,
     "an untaken request that is cancelled needs no CANCEL": """
         up                          ->
@@ -77,7 +77,7 @@ TABLES = {
         ack 0                       ->
         cancel a                    -> a is None
         lost                        ->
-        continues 0                 -> HELLO, connected as client-1@m, WORK
+        continues 0                 -> HELLO, connected as client-1@m, PROGRESS, WORK
         """,
     "a RETURN that is cut short ends the connection": """
         up                          ->
@@ -98,7 +98,8 @@ TABLES = {
         shut_down 100               -> DETACH adder, PING
         close 8                     ->
         close 50                    ->
-        after 8                     -> give up 1, answer failed to 1, GOODBYE
+        after 8                     -> give up 1, DISCARD, answer failed to 1
+        after 0.5                   -> GOODBYE
         after 2                     -> hang up
         """,
     "a second signal also shortens the wait for the router's end": """
@@ -111,7 +112,7 @@ TABLES = {
 
 
 class SessionPlay(Play):
-    """Its router has `jobs`."""
+    """It can restart its router, and keeps the frames and the log."""
 
     def __init__(self):
         super().__init__()
@@ -128,10 +129,6 @@ class SessionPlay(Play):
 
     def sent(self, wanted):
         return [body for kind, body in self.bodies if kind == wanted]
-
-    def greet(self, address, **more):
-        self.address = address
-        self.frame("HELLO", {"machineId": "m", "address": address, "calls": True, "jobs": True, **more})
 
     def continues(self, received):
         self.connect()
@@ -160,7 +157,7 @@ class Sessions(unittest.TestCase):
         check_tables(self, TABLES, SessionPlay)
 
     def test_each_client_has_a_session_of_its_own(self):
-        self.assertNotEqual(Core().session.id, Core().session.id)
+        self.assertNotEqual(Protocol().session.id, Protocol().session.id)
 
     def test_it_dials_every_100_ms_during_a_restart(self):
         play = SessionPlay()
@@ -183,12 +180,6 @@ class Sessions(unittest.TestCase):
         play.line("pong")
         self.assertEqual(len(play.core.session.beyond(0)[0]), 1)
 
-    def test_nothing_is_kept_for_an_older_router(self):
-        play = Play()
-        play.up()
-        play.line("send a printer")
-        self.assertEqual(play.core.session.beyond(0), ([], 0))
-
     def test_it_keeps_at_most_32_mib_and_reports_the_rest(self):
         play = SessionPlay()
         play.lines("up", *[f"send_bytes {10 << 20}"] * 5)
@@ -205,18 +196,6 @@ class Sessions(unittest.TestCase):
         play.line("continues 0")
         self.assertEqual([answer["inReplyTo"] for answer in play.sent("ENVELOPE")], [0, 1])
         self.assertEqual(len(play.jobs), 1)
-
-    def test_a_full_inbox_does_not_keep_it_from_reading_the_next_hello(self):
-        play = SessionPlay()
-        play.serving("slow")
-        for _ in range(10):
-            play.envelope(source="client-9@m", destination="slow", data=0, headers={"filler": "x" * (1 << 20)})
-        self.assertFalse(play.core.reads(play.now))
-        play.lines("lost", "connect")
-        self.assertTrue(play.core.reads(play.now))
-        play.line("greet client-2@m")
-        self.assertFalse(play.core.reads(play.now))
-        self.assertEqual(play.line("after 1"), ["PONG", "WORK"])
 
     def test_work_lists_at_most_4096_jobs_and_no_timeout_of_a_streamed_call(self):
         play = SessionPlay()

@@ -269,12 +269,12 @@ class Subscribers(test_clients.TestCase):
 
 class WithoutIO(unittest.TestCase):
     def setUp(self):
-        self.core = protocol.Core()
+        self.core = protocol.Protocol()
         self.greet()
 
     def greet(self):
         self.core.connected(0)
-        self.core.received(messages.frame(messages.HELLO, msgpack.packb({"address": "client-1@m", "topics": True})), 0)
+        self.core.received(messages.frame(messages.HELLO, msgpack.packb({"address": "client-1@m", "flows": True})), 0)
 
     def publish(self, topic, data, now=0):
         return self.core.topics.publish("t", publications.publication_of(topic, data), now, now + 5, None)

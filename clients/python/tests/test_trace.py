@@ -7,7 +7,7 @@ import threading
 import unittest
 
 from tests.fixtures.harness import World
-from jetway import Client, Reply, blocking, legacy
+from jetway import Client, Reply, blocking
 
 TIMEOUT = 30
 A = {"traceparent": "a", "tracestate": "k=v"}
@@ -136,24 +136,6 @@ class Blocking(Mesh, unittest.TestCase):
         answer = self.blocking().request("front", headers=A)
         self.assertEqual((answer.data, answer.headers), ({**A, "frame": "7"}, {**A, "frame": "7"}))
         self.assertEqual(own, {"frame": "7"})
-
-    def test_the_deprecated_client_carries_it(self):
-        def handler(envelope):
-            if envelope.data == "stop":
-                service.reply(untraced)
-                raise InterruptedError
-            return service.request("spy").data
-
-        with legacy.LegacyClient(self.socket, ["front"], timeout=TIMEOUT) as service:
-            with legacy.LegacyClient(self.socket, timeout=TIMEOUT) as caller:
-                caller.send("front", id=1)
-                untraced = service.receive()
-                caller.send("front", id=2, headers=A)
-                caller.send("front", "stop", headers=B)
-                self.assertRaises(InterruptedError, service.serve, handler)
-                answers = [caller.receive(), caller.receive()]
-                self.assertEqual([(answer.data, answer.headers) for answer in answers], [(A, A), (None, None)])
-                self.assertEqual(service.request("spy").data, {})
 
 
 if __name__ == "__main__":

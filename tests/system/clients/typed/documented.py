@@ -7,12 +7,11 @@ import asyncio
 import contextlib
 import contextvars
 import datetime
-import pathlib
 import time
 from collections.abc import AsyncIterator, Iterator
 
 import jetway
-from jetway import ENVELOPE, HEADER, VERSION, Envelope, JetwayError, Reply, blocking, frame
+from jetway import Envelope, JetwayError, Reply, blocking
 
 RELEASE: str = jetway.__version__
 
@@ -69,9 +68,3 @@ async def constructors() -> None:
         print(client.greeting, client.address)
     with jetway.Client():  # type: ignore[attr-defined]
         pass
-
-
-def deprecated(path: pathlib.Path) -> None:
-    with jetway.Client(path, services=["adder"]) as router:
-        router.reply(router.receive(), router.request("echo", 1).data)
-    print(jetway.Client("a.sock", services=[]).ping(), HEADER.size, VERSION, frame(ENVELOPE, b""))

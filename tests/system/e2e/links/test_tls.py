@@ -123,7 +123,7 @@ class Mesh(Tls):
         done = self.tool("request", "mirror", "--socket", at, stdin=data)
         self.assertEqual(done.stdout.strip() == data, True, done.stderr)
         # The Python client obeys the same variables.
-        for name, expected in (("machine-a", "answered"), ("machine-b", "mismatch")):
+        for name, expected in (("machine-a", "answered"), ("machine-b", "name as tls_name")):
             program = "from jetway.blocking import Client; print(Client(timeout=99).request('mirror', 'answered').data)"
             caller = self.world.process(f"python-{name}", sys.executable, "-uc", program, env={
                 "JETWAY_SOCKET": at, "JETWAY_CA": str(self.certs / "ca.pem"), "JETWAY_TLS_NAME": name,
