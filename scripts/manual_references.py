@@ -214,23 +214,20 @@ def javascript_page() -> Iterator[str]:
         return {one.name: one for one in declared_types(read(f"clients/js/src/{module}.ts"), "/**")}
 
     yield from client_introduction("JavaScript", "js")
-    yield ("Times are in milliseconds. A handler gets a [`HandlerEnvelope`](#handlerenvelope). The options are in\n"
-           "[`ClientOptions`](#clientoptions), [`Call`](#call), [`Serving`](#serving) and [`Mapping`](#mapping).")
-    yield ("The types of `createClient()` grow with each release. The class `Client` is "
-           "[for subclasses](../clients/js/README.md#typescript).")
+    yield ("Times are in milliseconds. A handler gets an [`Asked`](#asked). The options are in\n"
+           "[`Options`](#options), [`Call`](#call), [`Serving`](#serving) and [`Mapping`](#mapping).")
     yield from section(types_of("index")["createClient"], "ts")
-    client = types_of("jetway_client")["JetwayClient"]
-    inherited = {one.name: one for one in types_of("client")["BaseClient"].members}
-    for member in client.members:
-        member.comment = member.comment or inherited[member.name].comment
-    client.members += [one for one in inherited.values() if one.name not in {own.name for own in client.members}]
-    client.members.sort(key=lambda one: list(inherited).index(one.name))
+    client = types_of("client")["BaseClient"]
+    client.name = "Client"
+    client.comment += "\n`new Client()` takes the arguments of `createClient()`."
+    overloaded = {one.name for one in client.members if one.comment}  # only the implementation has no comment
+    client.members = [one for one in client.members if one.comment or one.name not in overloaded]
     yield from section(client, "ts")
     for names, module in re.findall(r'\{([^}]*)\} from "\./(\w+)\.js"', read("clients/js/src/exports.ts")):
-        if module != "legacy":
-            for name in names.split(","):
-                if name.strip() != client.name:
-                    yield from section(types_of(module)[name.split()[-1]], "ts")
+        for name in names.split(","):
+            yield from section(types_of(module)[name.split()[-1]], "ts")
+    aliases = "\n".join(re.findall(r"^export .*", read("clients/js/src/aliases.ts"), re.M))
+    yield from ("## Aliases", fenced(aliases.replace("BaseClient", "Client"), "ts"))
 
 
 def cpp_page() -> Iterator[str]:

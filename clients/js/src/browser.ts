@@ -1,7 +1,6 @@
 // The client for web pages.
 
 import { BaseClient, type Options } from "./client.js";
-import type { ClientOptions, JetwayClient } from "./jetway_client.js";
 import type { Listener, Platform, Transport } from "./transport.js";
 
 export * from "./exports.js";
@@ -10,11 +9,11 @@ const MOST_BUFFERED = 1 << 20; // bytes that the browser has not sent yet
 const LOOK_AGAIN = 10; // ms
 
 /** `router` is the address of a router's WebSocket, such as `ws://127.0.0.1:9100/`. */
-export function createClient(router?: string, options: ClientOptions = {}): JetwayClient {
-  return new Client(router, options) as JetwayClient;
+export function createClient(router?: string, options: Options = {}): Client {
+  return new Client(router, options);
 }
 
-/** For subclasses. Its type gets no new members, so other programs use createClient(). */
+/** The class that createClient() instantiates. A program can extend it. */
 export class Client extends BaseClient {
   /** `router` is the address of a router's WebSocket, such as `ws://127.0.0.1:9100/`. */
   constructor(router?: string, options: Options = {}) {

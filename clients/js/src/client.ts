@@ -4,7 +4,7 @@ import { packBatch } from "./batch.js";
 import { CatchUp } from "./catch_up.js";
 import type { Channel } from "./channel.js";
 import { Dialer } from "./dialer.js";
-import { type Arrived, type Asked, type Envelope, type Id, isOneWay, Reply, type Served } from "./envelope.js";
+import { type Arrived, type Asked, type Envelope, type Id, isOneWay, Reply } from "./envelope.js";
 import { isFromSend, JetwayError, tailOf } from "./error.js";
 import type { Job, Service } from "./inbox.js";
 import { MAP_HEADER } from "./items.js";
@@ -19,8 +19,8 @@ import { Queue } from "./queue.js";
 import { Sent } from "./sent.js";
 import { FIRST_REMINDER } from "./shutdown.js";
 import * as streams from "./streams.js";
-import type { SubscribeOptions } from "./subscriber.js";
-import { type Subscription, type TopicCallback, TopicCalls } from "./topic_calls.js";
+import type { LatestMessage, SubscribeOptions, TopicMessage } from "./subscriber.js";
+import { type CallbackSubscription, type LatestSubscription, type Subscription, type TopicCallback, TopicCalls } from "./topic_calls.js";
 import { currentTrace, type Trace, within, withTrace } from "./trace.js";
 import type { Listener, Platform, Transport } from "./transport.js";
 import { noParts, Work } from "./work.js";
@@ -69,22 +69,8 @@ export interface Serving {
   signal?: AbortSignal;
 }
 
-/** A function for serve(). It gets an `Asked`. A wrapper or a unit test can also call it with a plain `Envelope`. */
-export interface Handler {
-  // TypeScript uses the constraint of `Inside` in the function's body, and its default in a call.
-  <Inside extends true = any>(envelope: Inside extends true ? Asked : Envelope): unknown;
-  call(self: unknown, envelope: Asked | Envelope): unknown;
-  apply(self: unknown, parameters: [envelope: Asked | Envelope]): unknown;
-}
-
-/** A function for serve() that only takes an `Asked`. Use it in a union with other function types. */
-export type AskedHandler = (envelope: Asked) => unknown;
-// With a property, TypeScript compares this parameter in both directions. So a subclass can override serve() with
-// a handler for `Asked`, or with one for `Served`.
-interface ServedHandler {
-  (envelope: Served): unknown;
-  readonly length: number;
-}
+/** A function for serve(). Its result is the answer. */
+export type Handler = (envelope: Asked) => unknown;
 
 const inRun = new Set<Protocol>();
 
@@ -161,7 +147,7 @@ export class BaseClient {
    * Becomes the service `name`: what the handler returns is the answer. Resolves when the router has
    * the name, and waits for the router as long as it takes.
    */
-  serve(name: string, handler: ServedHandler, options: Serving = {}): Promise<void> {
+  serve(name: string, handler: Handler, options: Serving = {}): Promise<void> {
     const { concurrency = 1, weight, version, capabilities = [], timeout = Infinity, signal } = options;
     return traced(this.#until(signal, (resolve, reject) => {
       if (this.#protocol.serves(name)) {
@@ -302,19 +288,24 @@ export class BaseClient {
     return sent;
   }
 
-  // jetway_client.ts declares the next four methods for programs.
-
-  /** @internal */
+  /**
+   * Publishes a message, and never waits for subscribers. Awaiting it is optional: it limits a loop to the router's pace,
+   * and the first call for a name throws the router's refusal. Errors that nobody awaits go to `onError`.
+   */
   publish(topic: string, data?: unknown): Promise<void> {
     return this.#topics.publish(topic, data);
   }
 
-  /** @internal */
+  /** Ends the topic's current value on this machine. Subscribers with `latest` get `gone`. */
   endValue(topic: string): Promise<void> {
     return this.#topics.publish(topic, undefined, true);
   }
 
-  /** @internal */
+  /**
+   * Resolves when the router has all that was published so far. close() waits for that, too. With `handled`, it also
+   * waits until handlers have finished all that was sent. It then throws the error of the first message that has failed
+   * since the last such flush, also by its handler's exception.
+   */
   flush(options: { timeout?: number; handled?: boolean } = {}): Promise<void> {
     const published = this.#topics.wait("flushed", options.timeout);
     return traced(!options.handled ? published : Promise.all([published, this.#until<void>(undefined, (done, failed) => {
@@ -324,9 +315,29 @@ export class BaseClient {
     })]).then(() => {}));
   }
 
-  /** @internal */
-  subscribe<T = any>(filter: string, second: SubscribeOptions | TopicCallback = {}, options: SubscribeOptions = {}):
-    Subscription<T> & PromiseLike<Subscription<T>> {
+  /**
+   * Calls `callback` with each message of the topics that match `filter`, in order, and awaits each call. The subscription
+   * lasts until it or the client is closed. Await the result to know that the router has accepted it. A refusal that
+   * nobody awaits goes to `onError`.
+   */
+  subscribe<T = any>(filter: string, callback: (message: TopicMessage<T>) => unknown,
+    options?: SubscribeOptions & { latest?: false }): CallbackSubscription & PromiseLike<CallbackSubscription>;
+
+  /** With `latest`, a slow callback gets the newest value each time. A message's `data` is null if the value is gone. */
+  subscribe<T = any>(filter: string, callback: (message: LatestMessage<T>) => unknown,
+    options?: SubscribeOptions): CallbackSubscription & PromiseLike<CallbackSubscription>;
+
+  /**
+   * Subscribes to the topics that match `filter`, such as `temp/*`. Iterate the result at once, or await it first to know
+   * that the router has accepted it. It goes on after a reconnect.
+   */
+  subscribe<T = any>(filter: string, options?: SubscribeOptions & { latest?: false }): Subscription<T> & PromiseLike<Subscription<T>>;
+
+  /** With `latest`, a message's `data` is null if the topic's value is gone. */
+  subscribe<T = any>(filter: string, options?: SubscribeOptions): LatestSubscription<T> & PromiseLike<LatestSubscription<T>>;
+
+  subscribe(filter: string, second: SubscribeOptions | TopicCallback = {}, options: SubscribeOptions = {}):
+    CallbackSubscription & PromiseLike<CallbackSubscription> {
     return typeof second === "function" ? this.#topics.subscribe(filter, options, second) : this.#topics.subscribe(filter, second);
   }
 
@@ -424,7 +435,7 @@ export class BaseClient {
 
   // Returns the function that starts a handler. Quick handlers follow each other for one SLICE, so their answers leave
   // in one write. Then the event loop gets a turn.
-  #starter(handler: ServedHandler, concurrency: number): (job: Job) => void {
+  #starter(handler: Handler, concurrency: number): (job: Job) => void {
     const due = new Queue<Job>();
     let sliceEnds = 0;
     const start = () => {
@@ -446,7 +457,7 @@ export class BaseClient {
   }
 
   // A handler that returns no promise is done at once.
-  #handle(handler: ServedHandler, job: Job): void {
+  #handle(handler: Handler, job: Job): void {
     const work = new Work(job);
     let result: unknown;
     try {
@@ -462,7 +473,7 @@ export class BaseClient {
     this.#succeed(work, result, work.returnedAt);
   }
 
-  #run(handler: ServedHandler, work: Work): unknown {
+  #run(handler: Handler, work: Work): unknown {
     const { job } = work;
     const began = performance.now();
     if (job.cancelled || began >= (job.deadline ?? Infinity)) {
@@ -522,7 +533,7 @@ export class BaseClient {
     return dialer;
   }
 
-  async #answerItems(handler: ServedHandler, asked: Served, work: Work, ticket: string): Promise<void> {
+  async #answerItems(handler: Handler, asked: Asked, work: Work, ticket: string): Promise<void> {
     const { service } = work.job.at;
     const worker = this.#mapWorkers.get(service) ?? new MapWorker(service.concurrency);
     this.#mapWorkers.set(service, worker);

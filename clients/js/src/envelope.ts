@@ -33,15 +33,10 @@ export interface Asked<T = any> extends Envelope<T> {
   readonly deadline: number | undefined;
   /** In a streamed call, the handler reads the caller's parts from here. */
   readonly parts: AsyncIterable<any>;
-  /** 1, or more if a pool runs this job again. It is missing only in an `Asked` that a program has made. */
-  attempt?: number;
-  /** The same text for all runs of one call. It is empty for a one-way message, and missing only where `attempt` is. */
-  callId?: any; // a string, but a program's subtype may give this name another type
-}
-
-/** An `Asked` that comes from serve(). */
-export interface Served<T = any> extends Asked<T> {
+  /** 1, or more if a pool runs this job again. */
   attempt: number;
+  /** The same text for all runs of one call. It is empty for a one-way message. */
+  callId: string;
 }
 
 /** Return this from a handler to give the answer headers. */

@@ -1,3 +1,5 @@
+import type { Envelope } from "./envelope.js";
+
 /**
  * A call has failed. `code` says why, and whether the thing was done: see errors.md in the manual.
  *
@@ -8,7 +10,19 @@ export class JetwayError extends Error {
   /** Who refused: a machine, or the address of a service. Empty if it was this client. */
   readonly at: string;
   /** True if a handler has or may have begun, whatever the code. */
-  declare readonly begun?: boolean;
+  declare readonly begun: boolean;
+  /** False only if no handler has got the call, or ever will. Then a retry is safe. */
+  declare readonly mayHaveRun: boolean;
+  /** In `onError`: the messages that have failed. Their `data` is null if the client had no room to keep it. */
+  declare readonly envelopes: readonly Envelope[];
+  /** How many messages have failed. */
+  declare readonly count: number;
+  /** The host of the worker that has failed, if it has `tracebacks`. */
+  declare readonly host?: string;
+  /** The stack of that worker's error. */
+  declare readonly detail?: string;
+  /** In a map: the position of the item that has failed. */
+  declare readonly index?: number;
 
   constructor(code: string, message = "", at = "") {
     super(message || code);
@@ -41,9 +55,8 @@ export function withEnvelopes(error: JetwayError, make: () => unknown[]): Jetway
   return Object.defineProperty(error, "envelopes", { get: () => Reflect.get(set(make()), "envelopes"), set, configurable: true });
 }
 
-// A program's subclass may have a `mayHaveRun` of its own.
 function mark<T>(error: T, name: "begun" | "mayHaveRun", value: boolean): T {
-  if (error instanceof JetwayError && (name === "begun" || error.constructor === JetwayError)) {
+  if (error instanceof JetwayError) {
     Reflect.defineProperty(error, name, { value, configurable: true, writable: true });
   }
   return error;
@@ -71,19 +84,12 @@ export function describe(error: JetwayError): string {
   return error.message === error.code ? error.code : `${error.code}: ${error.message}`;
 }
 
-/** A worker with `tracebacks` adds `host` and `detail` to its error. In a map, `index` is the failed item's position. */
-export interface Failure extends JetwayError {
-  readonly host?: string;
-  readonly detail?: string;
-  readonly index?: number;
-}
-
 /** The last 4 KiB of a text, without control characters. */
 export function tailOf(text: unknown): string {
   const bytes = new TextEncoder().encode(String(text).slice(-4096).replace(/[^\P{C}\n]/gu, "?"));
   return new TextDecoder().decode(bytes.slice(-4096)).replace(/^\uFFFD+/, "");
 }
 
-export function explained(error: JetwayError, host: unknown, detail: unknown): Failure {
+export function explained(error: JetwayError, host: unknown, detail: unknown): JetwayError {
   return Object.assign(error, { host: tailOf(host), detail: tailOf(detail) });
 }

@@ -96,11 +96,6 @@ export class FrameReader {
     this.longest = longest;
   }
 
-  /** True if the bytes so far end inside a frame. */
-  get inFrame(): boolean {
-    return this.#size > 0;
-  }
-
   /** How many bytes have come of the body of an incomplete DATA frame. */
   get partialData(): number {
     return this.#needed > HEADER && this.#pieces[0]?.[LENGTH] === DATA ? this.#size - HEADER : 0;

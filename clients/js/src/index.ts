@@ -11,7 +11,6 @@ import { connect as connectTls, type ConnectionOptions } from "node:tls";
 import { BaseClient, type Options } from "./client.js";
 import { onExit } from "./exit.js";
 import { findRouter, routerFolder } from "./find_router.js";
-import type { ClientOptions, JetwayClient } from "./jetway_client.js";
 import { onSignal } from "./signals.js";
 import { overSocket } from "./socket.js";
 import { keepTraceIn, type Trace } from "./trace.js";
@@ -27,11 +26,11 @@ keepTraceIn(new AsyncLocalStorage<Trace | undefined>());
  * `wss://machine-a:9100/`. Without one, it is $JETWAY_SOCKET, or the router of this machine.
  * In a web page, it is the address of a router's WebSocket.
  */
-export function createClient(router?: string, options: ClientOptions = {}): JetwayClient {
-  return new Client(router, options) as JetwayClient;
+export function createClient(router?: string, options: Options = {}): Client {
+  return new Client(router, options);
 }
 
-/** For subclasses. Its type gets no new members, so other programs use createClient(). */
+/** The class that createClient() instantiates. A program can extend it. */
 export class Client extends BaseClient {
   /**
    * `router` is an address such as `unix:///run/jetway/machine-a.sock`, `tls://machine-a:9000` or

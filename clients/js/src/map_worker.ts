@@ -1,7 +1,7 @@
 // The worker's side of a map: runs an ordinary handler for each item of one streamed call.
 
 import type { Channel } from "./channel.js";
-import { plainId, Reply, type Served } from "./envelope.js";
+import { type Asked, plainId, Reply } from "./envelope.js";
 import { JetwayError } from "./error.js";
 import { ItemChannel } from "./item_channel.js";
 import { ERROR, type Item, itemOf, MAP_HEADER, type Message, readItem, stragglerTime } from "./items.js";
@@ -17,11 +17,11 @@ const SUSPENDED_PAUSE = 5000; // so long, the other calls of its caller are refu
 const PARKED_TIMEOUT = 3_600_000;
 
 interface MapJob {
-  asked: Served;
+  asked: Asked;
   address: string;
   host: string;
   stopping: AbortSignal;
-  handler(envelope: Served): unknown;
+  handler(envelope: Asked): unknown;
   errorOf(thrown: unknown): { code: string; message: string };
   renew(): Promise<void>;
   /** Closes the stream, which may outlive the job. */

@@ -17,6 +17,8 @@ export interface SubscribeOptions {
   ahead?: number;
   /** Ends the subscription, which then throws the signal's reason. */
   signal?: AbortSignal;
+  /** Awaiting the subscription waits for the router as long as it takes, as serve() does. */
+  waitForRouter?: boolean;
 }
 
 /** A message from a subscription. */
@@ -32,6 +34,10 @@ export interface TopicMessage<T = any> {
   /** With `latest`: the topic has no value any more, usually because its publisher has ended. */
   gone: boolean;
 }
+
+/** A message of a subscription with `latest`. Check `gone` or `data` before you use the data. */
+// biome-ignore lint/suspicious/noExplicitAny: the default of the other calls, too
+export type LatestMessage<T = any> = (TopicMessage<T> & { gone: false }) | (TopicMessage<null> & { gone: true });
 
 export class Subscriber {
   dropped = 0;

@@ -4,13 +4,12 @@
 
 import { JetwayError } from "./error.js";
 import { checkFilter, warningOf } from "./filters.js";
-import type { ClientSubscribeOptions } from "./jetway_client.js";
 import type { Log } from "./log.js";
 import { encodeBorrowed } from "./msgpack.js";
 import type { Protocol } from "./protocol.js";
 import type { Name } from "./publisher.js";
 import { Sent } from "./sent.js";
-import type { Subscriber, TopicMessage } from "./subscriber.js";
+import type { LatestMessage, SubscribeOptions, Subscriber, TopicMessage } from "./subscriber.js";
 import type { Goal } from "./topics.js";
 import { within } from "./trace.js";
 import { setDeadline } from "./work.js";
@@ -36,7 +35,24 @@ export interface Subscription<T = any> extends AsyncIterableIterator<TopicMessag
   close(): void;
 }
 
-export type TopicCallback = (message: TopicMessage) => unknown;
+/** A subscription with `latest`. */
+// biome-ignore lint/suspicious/noExplicitAny: the default of the other calls, too
+export interface LatestSubscription<T = any> extends Subscription<T | null> {
+  get(options?: { timeout?: number }): Promise<LatestMessage<T> | undefined>;
+  next(): Promise<IteratorResult<LatestMessage<T>>>;
+  [Symbol.asyncIterator](): AsyncIterableIterator<LatestMessage<T>>;
+}
+
+/** A subscription whose messages go to a callback. */
+export interface CallbackSubscription extends Disposable {
+  /** How many messages routers have dropped because this subscriber or its link was too slow. */
+  readonly dropped: number;
+  /** Ends the subscription. The callback gets no further message. */
+  close(): void;
+}
+
+// As a method, it fits the callbacks of all overloads of subscribe().
+export type TopicCallback = { call(message: TopicMessage): unknown }["call"];
 
 interface Host {
   readonly log: Log;
@@ -97,7 +113,7 @@ export class TopicCalls {
     });
   }
 
-  subscribe(filter: string, options: ClientSubscribeOptions, callback?: TopicCallback): Subscription & PromiseLike<Subscription> {
+  subscribe(filter: string, options: SubscribeOptions, callback?: TopicCallback): Subscription & PromiseLike<Subscription> {
     const { ahead = 0, signal } = options;
     checkFilter(filter);
     if (!Number.isInteger(ahead) || ahead < 0 || ahead > AHEAD_MAX) {

@@ -1,6 +1,6 @@
 // Besides the envelope, a handler gets its signal, its deadline, its attempt, its call's id, and the caller's parts.
 
-import { callIdOf, type Envelope, type Served } from "./envelope.js";
+import { type Asked, callIdOf, type Envelope } from "./envelope.js";
 import { JetwayError } from "./error.js";
 import type { Job } from "./inbox.js";
 import { within } from "./trace.js";
@@ -32,13 +32,13 @@ export class Work {
   }
 
   /** Adds the fields of `Asked`. */
-  attach(envelope: Envelope): Served {
+  attach(envelope: Envelope): Asked {
     new Stamp(envelope, this);
     Object.defineProperty(envelope, "signal", FIELDS.signal);
     Object.defineProperty(envelope, "deadline", FIELDS.deadline);
     Object.defineProperty(envelope, "attempt", FIELDS.attempt);
     Object.defineProperty(envelope, "callId", FIELDS.callId);
-    return Object.defineProperty(envelope, "parts", FIELDS.parts) as Served;
+    return Object.defineProperty(envelope, "parts", FIELDS.parts) as Asked;
   }
 
   get signal(): AbortSignal {

@@ -4,9 +4,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
 
-import { ENVELOPE, HELLO } from "../dist/frames.js";
-import { frame, frames, Jetway, Reply } from "../dist/index.js";
-import { decode, encode } from "../dist/msgpack.js";
+import { Reply } from "../dist/index.js";
 import { Router } from "./mesh.js";
 
 const A = { traceparent: "a", tracestate: "k=v" };
@@ -100,29 +98,4 @@ test("the program's headers stay its own", async (test) => {
   const { data, headers } = await caller.request("front", null, { headers: A });
   assert.deepEqual(data, { ...A, frame: "7" });
   assert.deepEqual(headers, { ...A, frame: "7" });
-});
-
-test("the deprecated client carries the trace context", async () => {
-  const sent = [];
-  let socket;
-  class WebSocket {
-    constructor() {
-      socket = this;
-    }
-    send(bytes) {
-      sent.push(...[...frames(bytes)].map(([, body]) => decode(body).headers));
-    }
-  }
-  const connecting = Jetway.connect("ws://127.0.0.1/", { WebSocket });
-  const receive = (kind, value) => socket.onmessage({ data: frame(kind, encode(value)).buffer });
-  receive(HELLO, { address: "client-1@a" });
-  const router = await connecting;
-  router.serve(() => {
-    router.send("sink");
-    router.reply({ source: "earlier", id: 1 });
-    router.reply({ source: "earlier", id: 2, headers: B });
-  });
-  receive(ENVELOPE, { source: "caller", destination: "front", headers: A });
-  router.send("sink");
-  assert.deepEqual(sent, [A, undefined, B, undefined]);
 });

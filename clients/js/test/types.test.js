@@ -1,4 +1,4 @@
-// What the documentation tells users to write passes `tsc --strict`, and so do programs of earlier releases.
+// What the documentation tells users to write passes `tsc --strict`.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -14,11 +14,9 @@ import { createClient } from "../dist/index.js";
 const run = promisify(execFile);
 const ours = fileURLToPath(new URL("..", import.meta.url));
 
-// None of them may import jetway-client/0.5, which would declare its members for all the others.
 const PROGRAMS = {
   "example.mts": "examples/service.js",
   "documented.mts": "../../tests/system/clients/typed/documented.mts",
-  "subclasses.mts": "../../tests/system/clients/typed/subclasses.mts",
   "created.mts": "../../tests/system/clients/typed/created.mts",
 };
 
@@ -27,7 +25,7 @@ function membersOf(object) {
   return object === Object.prototype ? [] : [...own, ...membersOf(Object.getPrototypeOf(object))];
 }
 
-test("documented and earlier programs compile, and JetwayClient declares every member", async (test) => {
+test("the documented programs compile, and Client declares every member", async (test) => {
   const folder = mkdtempSync(join(tmpdir(), "jetway-js-"));
   test.after(() => rmSync(folder, { recursive: true }));
   mkdirSync(join(folder, "node_modules"));
@@ -40,8 +38,8 @@ test("documented and earlier programs compile, and JetwayClient declares every m
   for (const [number, [, code]] of examples.entries()) {
     writeFileSync(join(folder, `readme_${number}.mts`), code);
   }
-  writeFileSync(join(folder, "members.mts"), `import type { JetwayClient } from "jetway-client";
-    export const members: (keyof JetwayClient)[] = ${JSON.stringify(membersOf(createClient()))};`);
+  writeFileSync(join(folder, "members.mts"), `import type { Client } from "jetway-client";
+    export const members: (keyof Client)[] = ${JSON.stringify(membersOf(createClient()))};`);
   const types = { types: ["node"], typeRoots: [join(ours, "node_modules/@types")] };
   const compilerOptions = { strict: true, noEmit: true, target: "es2022", module: "nodenext", ...types };
   writeFileSync(join(folder, "tsconfig.json"), JSON.stringify({ compilerOptions }));

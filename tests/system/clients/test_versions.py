@@ -43,7 +43,7 @@ class Versions(unittest.TestCase):
         self.assertEqual(found("clients/python/jetway/__init__.py", r'^__version__ = "(.*)"'), [self.release])
 
     def test_javascript(self):
-        for file in ("package", "clients/browser/package", "clients/js/package", "clients/js/package-lock"):
+        for file in ("package", "clients/js/package", "clients/js/package-lock"):
             self.assertEqual(manifest(f"{file}.json")["version"], self.release, file)
         self.assertEqual(manifest("clients/js/package-lock.json")["packages"][""]["version"], self.release)
         self.assertEqual(found("clients/js/src/exports.ts", r'const version\b.* = "(.*)"'), [self.release])

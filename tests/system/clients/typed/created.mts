@@ -1,12 +1,12 @@
-// The types of createClient() have everything without a further import. It is compiled, and not run.
+// The types of topics, and the aliases. This file is compiled, and not run.
 import {
-  type Client, type ClientOptions, createClient, type HandlerEnvelope, isJetwayError, type JetwayClient, type LatestSubscription,
-  type SubscribeOptions, type Subscription,
+  type Client, type ClientEnvelope, type ClientError, type ClientOptions, type ClientSubscribeOptions, createClient, type Failure,
+  type HandlerEnvelope, isJetwayError, type JetwayClient, type LatestSubscription, type Served, type SubscribeOptions, type Subscription,
 } from "jetway-client";
 
 const options: ClientOptions = { timeout: 1000, onError: (error) => error.mayHaveRun.valueOf() };
 const client: JetwayClient = createClient(undefined, options);
-export const earlier: Client = client;
+export const same: Client = client;
 
 await client.publish("temp/kitchen", 21.5);
 await client.flush({ timeout: 1000 });
@@ -36,6 +36,10 @@ await client.serve("wrong", ({ callId }) => callId.toFixed());
 await client.serve("typed", ({ data }: HandlerEnvelope<string>) => data.trim());
 console.log((await client.requestAll("adder@*")).map(({ error }) => error?.mayHaveRun));
 await client.request("adder").catch((error: unknown) => isJetwayError(error) && [error.mayHaveRun, error.host, error.code]);
+await client.serve("served", ({ attempt, data }: Served<string>) => data.repeat(attempt));
+const answer: ClientEnvelope<number> = await client.request<number>("adder");
+export const errors: [ClientError | undefined, Failure | undefined] = [answer.error, answer.error];
+export const waiting: ClientSubscribeOptions = { waitForRouter: true };
 
 (await client.subscribe<number>("temp/*", ({ data }) => data.toFixed(), { waitForRouter: true })).close();
 client.subscribe<number>("temp/*", async (message) => message.gone || message.data.toFixed(), { latest: true });

@@ -1,7 +1,9 @@
 // The calls that the documentation describes in sentences and tables. The client's types.test.js compiles this file.
 
 import { createReadStream } from "node:fs";
-import { type Asked, type AskedHandler, createClient, Extension, type Handler, JetwayError, Reply, Timestamp, version } from "jetway-client";
+import {
+  type Asked, type AskedHandler, Client, createClient, Extension, type Handler, JetwayError, Reply, type Serving, Timestamp, version,
+} from "jetway-client";
 
 const client = createClient("tls://machine-a:9000", {
   timeout: 1000,
@@ -48,10 +50,16 @@ await client.send("adder", [new Timestamp(new Date()), new Extension(5, new Uint
 console.log((await client.requestAll("adder@*", [1], { timeout: 100 })).map(({ error, data }) => error?.code ?? data));
 await client.close();
 
-// A handler has `attempt`, and an `Asked` that a test makes needs none.
-const retried: Handler = ({ attempt = 1 }) => attempt > 1;
-await client.serve("retried", ({ attempt }) => attempt > 1);
-declare const withoutAttempt: Omit<Asked, "attempt">;
-const narrowed: AskedHandler = retried;
-narrowed(withoutAttempt);
-retried(withoutAttempt);
+const retried: Handler = ({ attempt, callId }) => attempt > 1 && callId.trim();
+await client.serve("retried", retried);
+
+// A subclass has the types of all members.
+export class Sensor extends Client {
+  override serve(name: string, handler: Handler, options?: Serving): Promise<void> {
+    return super.serve(name, (envelope) => handler(envelope), options);
+  }
+
+  report(value: number): Promise<unknown> {
+    return this.publish("temp/hall", value).catch((error) => error instanceof JetwayError && [error.mayHaveRun, error.count, error.host]);
+  }
+}
