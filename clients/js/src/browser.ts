@@ -26,7 +26,7 @@ class Browser implements Platform {
   readonly network = true;
   readonly alwaysReads = true;
   readonly token: string | undefined;
-  readonly session = globalThis.crypto?.getRandomValues(new Uint8Array(16));
+  readonly session = crypto.getRandomValues(new Uint8Array(16));
   #due: (() => void)[] = [];
   #channel = new MessageChannel();
 

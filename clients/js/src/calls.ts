@@ -87,7 +87,7 @@ export class Calls {
 
   /** Gives `take` the frames of the envelopes that may go, as long as each `fits`. */
   writeReady(fits: (size: number) => boolean, take: (bytes: Uint8Array) => void, now: number): void {
-    const { session: { isActive, unconfirmed }, unsettled } = this.#connection;
+    const { session: { unconfirmed }, unsettled } = this.#connection;
     for (const message of this.outbox.ready()) {
       if (!isAnswer(message) && this.outbox.held("*")) {
         continue; // the router stops, and takes only answers
@@ -98,11 +98,11 @@ export class Calls {
       const bytes = this.#pack(message, now);
       if (bytes !== undefined) {
         take(bytes);
-        if (isActive && unconfirmed.add(message, bytes.length)) {
+        if (unconfirmed.add(message, bytes.length)) {
           take(unconfirmed.ping());
         }
         if (message.mark !== undefined) {
-          setFlags(bytes, message.fields.batch?.sizes, unsettled.isOn ? SETTLES : 0);
+          setFlags(bytes, message.fields.batch?.sizes, SETTLES);
           unsettled.add(message, bytes.length);
         }
       }

@@ -14,7 +14,7 @@ const WRITES_IN_A_TURN = 64;
 const HEADER = 8;
 const OUTAGE_CODES = ["shutdown", "timeout", "no-route", "unknown-stream"];
 
-export type ChannelHello = { accept: string; session: Uint8Array | undefined } | { connect: string };
+export type ChannelHello = { accept: string; session: Uint8Array } | { connect: string };
 
 /** Carries parts in both directions. Parts that came before an error can still be read. */
 export class Channel implements Listener {

@@ -126,7 +126,7 @@ export class BaseClient {
       warn: (kind, text) => this.#log.warn(kind, text),
       warnAlways: (text) => this.#log.warnAlways(text),
     }, { where: platform.where, network: platform.network, token: platform.token, session: platform.session, random: Math.random,
-      backlog: platform.alwaysReads ? "deep" : "usual", topics: true });
+      backlog: platform.alwaysReads ? "deep" : "usual" });
     this.#topics = new TopicCalls(this.#protocol, {
       log: this.#log,
       stopSignal: this.stopSignal,
@@ -538,7 +538,7 @@ export class BaseClient {
     const worker = this.#mapWorkers.get(service) ?? new MapWorker(service.concurrency);
     this.#mapWorkers.set(service, worker);
     if (worker.refuses(asked.source)) {
-      work.parts = noParts(); // without `begun`, a caller of 0.4.0 would ignore the error
+      work.parts = noParts(); // without `begun`, the error would look like that of a used ticket
       throw new JetwayError("cancelled", "an earlier call of this map has brought no item");
     }
     const dialer = this.#dialerFor(work, ticket);
@@ -660,7 +660,7 @@ export class BaseClient {
     }
   }
 
-  // Does what is due after every change: writes, pauses or goes on reading, and sets the timer.
+  // Does what is due after every change: writes, and sets the timer.
   #turn(): void {
     if (this.#transport !== undefined && !this.#writing && this.#protocol.hasOutput && !this.#catchUp.isNeeded()) {
       const bytes = this.#protocol.next(performance.now());
@@ -669,7 +669,6 @@ export class BaseClient {
         this.#transport.write(bytes);
       }
     }
-    this.#transport?.read(this.#protocol.reading);
     const { wake } = this.#protocol;
     if (wake === Infinity) {
       clearTimeout(this.#timer);

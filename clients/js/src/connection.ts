@@ -33,14 +33,11 @@ export interface Settings {
   /** The router's address, for messages. */
   where: string;
   token?: string | undefined;
-  /** Without it, the client has no session. */
-  session?: Uint8Array | undefined;
+  session: Uint8Array;
   /** True if packets can get lost without a word. */
   network: boolean;
-  /** Without it, the client reports no backlog. A `deep` one is longer from the start. */
-  backlog?: "usual" | "deep";
-  /** The client asks for TOPIC frames. */
-  topics?: true;
+  /** A `deep` backlog is longer from the start. */
+  backlog: "usual" | "deep";
   random(): number;
 }
 
@@ -55,8 +52,6 @@ export class Connection {
   why = ""; // there is no connection
   refusal: JetwayError | undefined; // while the router doesn't want this client
   longest = 0; // the highest length of a frame that the router accepts
-  hasCalls = false; // the router takes CANCEL and `concurrency`
-  hasBacklog = false; // it takes DISCARD, and limits what waits for each name
   pings: { number: number; attachment?: Attachment }[] = []; // a PING with an attachment follows its ATTACH
   urgent: Uint8Array[] = []; // frames that go before all envelopes
   readonly session: Session;

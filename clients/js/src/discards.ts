@@ -1,9 +1,8 @@
 // What the client has given up, until the router is told (docs/protocol.md, "Discards").
 
-import { DISCARD, ENVELOPE, frame } from "./frames.js";
+import { DISCARD, frame } from "./frames.js";
 
 const KINDS_MAX = 4096;
-const ERRORS_MAX = 65_536; // at a time, beside an older router
 
 export interface Discard {
   readonly service: string;
@@ -35,19 +34,8 @@ export class Discards {
   }
 
   takeFrames(): Uint8Array[] {
-    return this.#take().map((discard) => frame(DISCARD, discard));
-  }
-
-  /** For a router that knows no DISCARD. A service gets no error, since its handler would see it. */
-  takeErrors(): Uint8Array[] {
-    return this.#take().flatMap(({ service, source, answerTo = service, code, message, notify, count }) =>
-      Array<Uint8Array>(notify && source?.startsWith("client-") ? count : 0)
-        .fill(frame(ENVELOPE, { destination: source, error: { code, message, destination: answerTo } }))).slice(0, ERRORS_MAX);
-  }
-
-  #take(): (Discard & { count: number })[] {
-    const all = [...this.#kinds.values()];
+    const frames = [...this.#kinds.values()].map((discard) => frame(DISCARD, discard));
     this.#kinds.clear();
-    return all;
+    return frames;
   }
 }

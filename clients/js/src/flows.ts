@@ -43,8 +43,8 @@ export interface Place {
 
 /** No handler may begin a message while `holds` is true, because a crash would then release a begun message. */
 export class Flows {
-  /** There is a connection, and its router takes PROGRESS. */
-  isOn = false;
+  /** There is a connection. */
+  #isConnected = false;
   /** report() should be written now. */
   isDue = false;
   holds = false;
@@ -64,9 +64,9 @@ export class Flows {
   #reportedAt = -Infinity;
   #sweptAt = 0;
 
-  beginConnection(isOn: boolean, isFirst: boolean): void {
-    this.isOn = isOn;
-    this.isDue = this.holds = this.#isWhole = isOn && !isFirst;
+  beginConnection(isFirst: boolean): void {
+    this.#isConnected = true;
+    this.isDue = this.holds = this.#isWhole = !isFirst;
     this.#ahead = 1;
     this.#begun = this.#read = this.#readReported = 0;
     this.#latest = undefined;
@@ -74,7 +74,7 @@ export class Flows {
   }
 
   endConnection(): void {
-    this.isOn = this.isDue = this.holds = false;
+    this.#isConnected = this.isDue = this.holds = false;
   }
 
   /** The next messages of the connection have this flow, from this number on. */
@@ -102,7 +102,7 @@ export class Flows {
     flow.begun = number;
     flow.running.push(number);
     this.#noteChange(flow);
-    if ((++this.#begun > this.#ahead || isOutOfTurn) && this.isOn) {
+    if ((++this.#begun > this.#ahead || isOutOfTurn) && this.#isConnected) {
       this.isDue = this.holds = true;
     }
   }
@@ -135,14 +135,14 @@ export class Flows {
     if (flow !== undefined) {
       flow.fates.push([number, 1, FAILED, { code: "link-lost", message, begun: true }]);
       this.#noteChange(flow);
-      this.isDue = this.isOn;
+      this.isDue = this.#isConnected;
     }
     return flow !== undefined;
   }
 
   tick(now: number): void {
     if (now >= this.dueAt) {
-      this.isDue = this.isOn;
+      this.isDue = this.#isConnected;
       this.dueAt = Infinity;
     }
   }
@@ -153,18 +153,18 @@ export class Flows {
 
   /** Over a network, the router holds back good news until the connection's first PING or PROGRESS. */
   askForFates(): void {
-    this.isDue ||= this.isOn && !this.#hasReported;
+    this.isDue ||= this.#isConnected && !this.#hasReported;
   }
 
   /** The program closes. Returns false if that was said before. */
   close(): boolean {
-    const isNew = !this.#isClosing && this.isOn;
+    const isNew = !this.#isClosing && this.#isConnected;
     this.#isClosing ||= isNew;
     return isNew;
   }
 
   get hasNews(): boolean {
-    return this.isOn && this.#changed.length > 0;
+    return this.#isConnected && this.#changed.length > 0;
   }
 
   /** The body of PROGRESS. written() must follow. */

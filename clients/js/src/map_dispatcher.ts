@@ -153,7 +153,7 @@ export class Dispatcher extends Caller {
 
   // The map fails if no other workers show up. Those that had items before may only be busy.
   async #hold(channel: Channel, controller: AbortController): Promise<void> {
-    const refusal = new JetwayError("unsupported", "a worker doesn't know maps: it needs Jetway 0.4.0 or later");
+    const refusal = new JetwayError("unsupported", "a worker doesn't know maps: it needs `jetway serve`, or the Python or JavaScript library");
     const until = performance.now() + UNABLE_HOLD;
     this.#held += 1;
     do {

@@ -56,11 +56,6 @@ export class Outbox<T extends Outgoing> {
   #held = new Map<string, Hold<T>>();
   #progressAt = -Infinity;
 
-  /** True while the router holds any destination. */
-  get holds(): boolean {
-    return this.#held.size > 0;
-  }
-
   held(destination: string): boolean {
     return this.#held.has(destination);
   }

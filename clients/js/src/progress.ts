@@ -65,9 +65,9 @@ export class Progress {
     ];
   }
 
-  /** A WORK frame. `asked` says whether it answers the router's. */
-  report(now: number, asked: boolean): Uint8Array {
-    return frame(WORK, this.#summary(this.jobs(), now, asked));
+  /** The WORK frame that answers the router's. */
+  report(now: number): Uint8Array {
+    return frame(WORK, this.#summary(this.jobs(), now, true));
   }
 
   /** The WORK frame after a reconnect. It lists as many jobs as fit into `longest` bytes. */

@@ -1,8 +1,8 @@
 // Jetway's protocol from a program's side, without sockets, clocks and timers.
 //
 // The caller says what happened and what time it is, in ms. Then it does what is due: it writes what
-// next() returns, reads only while `reading` is true, and calls tick() at `wake`. Calls keeps what the program
-// sends, and Services what it serves.
+// next() returns, and calls tick() at `wake`. It always reads. Calls keeps what the program sends, and Services
+// what it serves.
 //
 //          ┌───────────────────────────── lost() ─────────────────────────────┐
 //          ▼                                                                  │
@@ -22,7 +22,7 @@ import type { Job, Service } from "./inbox.js";
 import { ANSWER_WAITS, type Call, type Message } from "./message.js";
 import { decode, LONG, Packed } from "./msgpack.js";
 import { readReturned, type ReturnBody } from "./returned.js";
-import { type Answer, INBOX_FULL, Services, TO_LEAVE } from "./services.js";
+import { type Answer, Services, TO_LEAVE } from "./services.js";
 import { Topics } from "./topics.js";
 import { FAILED, type Unsettled } from "./unsettled.js";
 
@@ -43,10 +43,10 @@ const LONGEST_PAUSE = 1000; // up to this one,
 const LONGEST_PAUSE_OVER_NETWORK = 5000; // or this one
 const SILENCE_ASKS = 5000; // over a network: a PING after this silence,
 const SILENCE_ENDS = 15_000; // and a new connection after this one
-const SIGN_OF_LIFE = 1000; // how often the router gets one while the client doesn't read
 
 // With these, a router says that it can't now, and not that it won't.
 const PASSING = ["shutdown", "silent", "overloaded"];
+const ROUTER_TOO_OLD = "the router is older than 0.6.0, which this library needs: upgrade the router";
 
 function listIn(body: Uint8Array): unknown[] {
   const value = decode(body);
@@ -75,14 +75,8 @@ export class Protocol extends Connection {
   #since = Infinity; // when this connection's HELLO came
   #hasConnected = false;
   #reader = new FrameReader();
-  #heard = 0; // when something came last, or a sign of life was sent instead
+  #heard = 0; // when something came last
   #wroteTopics = false; // topics and envelopes take turns
-
-  /** Not reading is the only backpressure that an older router knows. Calls that wait for the router need to read on. */
-  get reading(): boolean {
-    return this.hasBacklog || this.phase !== "up" || this.#services.inbox.bytes <= INBOX_FULL || this.#calls.asked.size > 0 ||
-      this.#calls.outbox.holds || this.pings.length > 0 || this.session.isStopping;
-  }
 
   /** False if next() has nothing to return. */
   get hasOutput(): boolean {
@@ -132,7 +126,7 @@ export class Protocol extends Connection {
 
   /** Tells whoever works on a request. */
   cancelHandler({ destination, number, written }: Message): void {
-    if (!written || number === 0 || !this.hasCalls) {
+    if (!written || number === 0) {
       return;
     }
     if (this.session.awaitsRouter) {
@@ -144,7 +138,7 @@ export class Protocol extends Connection {
 
   /** Restarts the clock of the pool's `run_timeout` for a job. */
   renew({ arrived: { envelope: { source }, id } }: Job): void {
-    if (this.hasBacklog && this.phase === "up" && !this.session.isStopping && this.urgent.length < RENEWALS_MAX) {
+    if (this.phase === "up" && !this.session.isStopping && this.urgent.length < RENEWALS_MAX) {
       this.urgent.push(frame(RENEW, { source, id }));
     }
   }
@@ -207,10 +201,10 @@ export class Protocol extends Connection {
   // What the connection does
 
   opened(now: number): void {
-    const { token, session, backlog, topics } = this.settings;
+    const { token, session } = this.settings;
     this.#reader = new FrameReader(LONGEST_HELLO);
-    this.urgent.push(frame(HELLO, { protocol: [1], role: "service", services: [], token, calls: true, backlog: backlog && true, topics,
-      flows: backlog && session && true, session, program: topics ? program() : undefined }));
+    this.urgent.push(frame(HELLO, { protocol: [1], role: "service", services: [], token, calls: true, backlog: true, topics: true,
+      flows: true, session, program: program() }));
     this.enter("greeting", now + TO_CONNECT);
   }
 
@@ -394,28 +388,19 @@ export class Protocol extends Connection {
 
   // Sends PINGs over a network, which can lose a connection silently.
   #keepAlive(now: number): void {
-    if (this.phase !== "up") {
+    if (this.phase !== "up" || !this.settings.network) {
       return;
     }
-    if (!this.reading) {
-      if (now >= this.#heard + SIGN_OF_LIFE) {
-        // The router takes any frame as a sign of life.
-        this.urgent.push(this.session.isActive ? this.#services.progress.report(now, false) : frame(PONG, null));
-        this.#heard = now;
+    if (now >= this.#heard + SILENCE_ENDS) {
+      this.host.drop();
+      this.lost(`nothing has come from it for ${SILENCE_ENDS / 1000} s`, now);
+    } else if (now >= this.#heard + SILENCE_ASKS) {
+      if (this.pings.length === 0) {
+        this.ping();
       }
-      this.due(this.#heard + SIGN_OF_LIFE);
-    } else if (this.settings.network) {
-      if (now >= this.#heard + SILENCE_ENDS) {
-        this.host.drop();
-        this.lost(`nothing has come from it for ${SILENCE_ENDS / 1000} s`, now);
-      } else if (now >= this.#heard + SILENCE_ASKS) {
-        if (this.pings.length === 0) {
-          this.ping();
-        }
-        this.due(this.#heard + SILENCE_ENDS);
-      } else {
-        this.due(this.#heard + SILENCE_ASKS);
-      }
+      this.due(this.#heard + SILENCE_ENDS);
+    } else {
+      this.due(this.#heard + SILENCE_ASKS);
     }
   }
 
@@ -430,22 +415,22 @@ export class Protocol extends Connection {
       this.urgent.push(frame(PONG, new Packed(body)));
     } else if (kind === ENVELOPE) {
       this.#arrive({ kind, flags, hops, body }, now);
-    } else if (kind === FLOW && this.flows.isOn) {
+    } else if (kind === FLOW) {
       const [name, number, isShared] = listIn(body);
       this.flows.start(String(name), Number(number), isShared === true);
-    } else if (kind === SETTLED && this.flows.isOn) {
+    } else if (kind === SETTLED) {
       this.unsettled.settle(listIn(body).filter((fate) => Array.isArray(fate)) as Parameters<Unsettled["settle"]>[0]);
       this.flows.onSettled();
     } else if (kind === TOPIC) {
       this.topics.received(body);
-    } else if (kind === WORK && this.session.isActive) {
-      this.urgent.push(this.#services.progress.report(now, true));
-    } else if (kind === BACKLOG && this.hasBacklog) {
+    } else if (kind === WORK) {
+      this.urgent.push(this.#services.progress.report(now));
+    } else if (kind === BACKLOG) {
       this.#services.isDeep ||= this.settings.backlog === "deep" || (this.#services.inbox.bytes > 0 && this.#calls.asked.size > 0);
       this.urgent.push(frame(BACKLOG, { services: this.#services.inbox.describe(), deep: this.#services.isDeep }));
-    } else if (kind === ACK && this.session.isActive && !this.session.isStopping) {
+    } else if (kind === ACK && !this.session.isStopping) {
       this.#routerStops(Number(decode(body)), now);
-    } else if (kind === RETURN && this.session.isActive) {
+    } else if (kind === RETURN) {
       this.#returned(decode(body) as ReturnBody, now);
     } else if ([HELLO, PONG, HOLD, RESUME, GOODBYE, CANCEL].includes(kind)) {
       const value = decode(body) as any;
@@ -469,10 +454,12 @@ export class Protocol extends Connection {
   }
 
   #greeted(hello: any, now: number): void {
-    this.address = String(hello?.address);
-    this.hasCalls = hello?.calls === true;
-    this.hasBacklog = hello?.backlog === true;
-    this.longest = Number(hello?.limits?.maxFrame ?? LONGEST_FRAME);
+    if (hello?.flows !== true) {
+      this.#dismissed(new JetwayError("version", ROUTER_TOO_OLD, this.settings.where), now);
+      return;
+    }
+    this.address = String(hello.address);
+    this.longest = Number(hello.limits?.maxFrame ?? LONGEST_FRAME);
     this.#reader.longest = Math.max(this.longest, LONGEST_FRAME) + ROOM_FOR_ROUTERS;
     if (this.why !== "") {
       this.host.warn("connected", `connected to the router at ${this.settings.where}`);
@@ -482,7 +469,7 @@ export class Protocol extends Connection {
     this.#since = now;
     this.enter("attaching", now + TO_CONNECT);
     this.#beginSession(hello, now);
-    this.topics.connected(hello?.topics === true, this.longest, now, this.flows.isOn);
+    this.topics.connected(this.longest, now);
     if (!this.shutdown.hasBegun) {
       this.#services.inbox.attachments.forEach((attachment) => this.#services.attach(attachment));
     }
@@ -529,22 +516,21 @@ export class Protocol extends Connection {
   #beginSession(hello: any, now: number): void {
     const session = this.session;
     const isContinued = session.isContinuedBy(hello);
-    const earlier = Number(hello?.earlier ?? 0);
+    const earlier = Number(hello.earlier ?? 0);
     if (isContinued) {
       // The router may have continued the session on a connection whose HELLO never came.
-      this.#calls.sendMissed(this.unsettled.isOn && earlier > 0 ? earlier - this.unsettled.earlier : Number(hello.received ?? Infinity));
+      this.#calls.sendMissed(earlier > 0 ? earlier - this.unsettled.earlier : Number(hello.received ?? Infinity));
     } else {
       this.#calls.failWritten("the next router has not continued the session");
       this.#services.inbox.attachments.forEach((attachment) => (attachment.live = false));
     }
     const cancels = session.begin(hello);
-    const hasFlows = session.isActive && hello?.flows === true;
-    this.unsettled.begin(hasFlows, earlier);
-    this.flows.beginConnection(hasFlows, !this.#hasConnected);
+    this.unsettled.begin(earlier);
+    this.flows.beginConnection(!this.#hasConnected);
     if (this.flows.isDue) { // before any ATTACH, so that the router can restore its flows
       this.#report(now);
     }
-    if (session.isActive && this.#hasConnected) {
+    if (this.#hasConnected) {
       this.urgent.push(this.#services.progress.firstReport(now, this.longest));
     }
     this.urgent = this.urgent.concat(isContinued ? cancels : []); // a CANCEL counts only from the request's address
@@ -587,9 +573,6 @@ export class Protocol extends Connection {
     }
     if (this.unsettled.flushes.size > 0 && this.settings.network) {
       this.flows.askForFates();
-    }
-    if (!this.reading) {
-      this.due(this.#heard + SIGN_OF_LIFE);
     }
     if (!shutdown.hasBegun || this.phase === "leaving" || this.phase === "closed") {
       return;
@@ -669,9 +652,7 @@ export class Protocol extends Connection {
   }
 
   #reportDiscards(): void {
-    const frames = this.hasBacklog ? this.discards.takeFrames() : this.discards.takeErrors();
-    this.session.unconfirmed.countOthers(this.hasBacklog ? 0 : frames.length);
-    this.urgent = this.urgent.concat(frames);
+    this.urgent = this.urgent.concat(this.discards.takeFrames());
   }
 
   // Envelopes from the router

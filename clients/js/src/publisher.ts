@@ -60,7 +60,6 @@ class Batch {
   readonly last = new Map<Topic, number>();
   readonly bytes: Uint8Array;
   size = 0;
-  hasEnd = false;
 
   /** `buffer` begins with room for the head of a frame. */
   constructor(readonly buffer = new Uint8Array(HEAD_SIZE)) {
@@ -78,7 +77,6 @@ class Batch {
     }
     bytes.set(data, at);
     this.size = at + data.length;
-    this.hasEnd ||= data.length === 0;
     this.last.set(topic, this.ends.push(this.size) - 1);
   }
 
@@ -103,13 +101,12 @@ export class Publisher {
   #open = new Batch(); // its buffer is used again
   readonly #values = new Map<string, { name: Name; pair: Uint8Array }>(); // the oldest first
   #valuesBytes = 0;
-  #canEnd = true;
 
-  /** Throws JetwayError `bad-topic`, `too-large` or `unsupported`. `data` is msgpack, or empty to end the value. */
+  /** Throws JetwayError `bad-topic` or `too-large`. `data` is msgpack, or empty to end the value. */
   add(text: string, data: Uint8Array): Name {
     const cached = this.#topics.get(text);
     const topic = cached !== undefined && cached.name.refusal === undefined ? cached : this.#parse(text);
-    if (!this.#fits(data.length)) {
+    if (data.length > this.dataMax) {
       throw this.#refusal(text, data.length);
     }
     const needed = topic.packed.length + 5 + data.length;
@@ -145,7 +142,7 @@ export class Publisher {
   take(refused: (name: string, error: JetwayError) => void): Uint8Array[] {
     const batch = this.#remove();
     let frames: Uint8Array[];
-    if (batch.size <= this.dataMax && (this.#canEnd || !batch.hasEnd)) {
+    if (batch.size <= this.dataMax) {
       const bytes = withHead("publish", batch.ends.length, batch.buffer.subarray(0, HEAD_SIZE + batch.size));
       frames = [batch.buffer === this.#open.buffer ? copy(bytes) : bytes];
     } else {
@@ -167,9 +164,8 @@ export class Publisher {
   }
 
   /** The frames for a new connection: the unconfirmed messages, and the last value of each topic for which none waits. */
-  restore(hasNumbers: boolean): Uint8Array[] {
-    this.#canEnd = hasNumbers;
-    const repeated = this.unconfirmed.beginConnection(hasNumbers, this.dataMax + TOPIC_BYTES_MAX * 2);
+  restore(): Uint8Array[] {
+    const repeated = this.unconfirmed.beginConnection(this.dataMax + TOPIC_BYTES_MAX * 2);
     const waiting = new Set([...this.#full, this.#open].flatMap(({ last }) => Array.from(last.keys(), ({ text }) => text)));
     const values = [...this.#values].filter(([text, { name }]) => name.refusal === undefined && !waiting.has(text));
     const restored = this.#frames("restore", values.map(([, { pair }]) => pair), () => {});
@@ -223,7 +219,7 @@ export class Publisher {
     for (const pair of pairs) {
       const reader = new Reader(pair);
       const [text, { length }] = [reader.value() as string, reader.binary() as Uint8Array];
-      if (!this.#fits(length)) {
+      if (length > this.dataMax) {
         refused(nameIn(text), this.#refusal(text, length));
       } else if (size + pair.length > Math.min(BATCH_SIZE, this.dataMax)) {
         groups.push([pair]);
@@ -236,14 +232,7 @@ export class Publisher {
     return groups.map((group) => withHead(verb, group.length, join([HEADS[verb], ...group])));
   }
 
-  #fits(size: number): boolean {
-    return size === 0 ? this.#canEnd : size <= this.dataMax;
-  }
-
   #refusal(topic: string, size: number): JetwayError {
-    if (size === 0) {
-      return notRun(new JetwayError("unsupported", "this router can't end a value. Upgrade it to 0.6.0 or newer"));
-    }
     return notRun(new JetwayError("too-large", `the message for ${topic} has ${size} bytes, and the router takes at most ${this.dataMax}`));
   }
 }

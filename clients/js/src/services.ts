@@ -14,8 +14,7 @@ import { Progress, recordOf } from "./progress.js";
 import { FAILED, HANDLED, RAISED, RELEASED } from "./unsettled.js";
 
 const MOST_ANSWERS = 8 * MiB; // that wait for a connection or a RESUME: then their handlers wait
-export const INBOX_FULL = 8 * MiB; // then the client stops reading from an older router, if it can,
-const INBOX_REFUSES = 32 * MiB; // and otherwise refuses envelopes from here on
+const ERROR_BYTES_MAX = 32 * MiB; // of answers that wait for a RESUME: then error answers are dropped
 const LONG_WAIT = 5000; // of an envelope for its handler
 const LONG_WORK = 60_000; // of a handler
 export const TO_LEAVE = 1000;
@@ -29,7 +28,7 @@ export interface Answer extends Pick<Fields, "data" | "error" | "headers" | "ans
 export class Services {
   readonly inbox = new Inbox();
   readonly progress: Progress;
-  isDeep = false; // programs that make calls have always had room for a longer backlog
+  isDeep = false; // a program that makes calls gets room for a longer backlog
   readonly #connection: Connection;
   readonly #calls: Calls;
   #held: Job[] = []; // they begin when the router has heard of them
@@ -65,7 +64,7 @@ export class Services {
     attachment.refusal = undefined;
     const { concurrency, entry, name } = attachment.service;
     const slots = { name, ...(typeof entry === "object" && entry), concurrency: Math.min(Math.ceil(concurrency), 65_535) };
-    this.#connection.urgent.push(frame(ATTACH, { services: [this.#connection.hasCalls && concurrency > 1 ? slots : entry] }));
+    this.#connection.urgent.push(frame(ATTACH, { services: [concurrency > 1 ? slots : entry] }));
     this.#connection.ping(attachment);
   }
 
@@ -121,9 +120,6 @@ export class Services {
       const { pings, shutdown } = this.#connection;
       shutdown.deadline = pings.length > 0 ? now + TO_LEAVE : shutdown.deadline; // the router's queue still arrives
       this.discard(arrived, { code: "no-instance", message: `${attachment.service.name} has ended` }, now, attachment);
-    } else if (this.inbox.bytes > INBOX_REFUSES && !this.#connection.hasBacklog) {
-      const message = `${INBOX_REFUSES / MiB} MiB wait for ${attachment.service.name} already`;
-      this.discard(arrived, { code: "overloaded", message }, now, attachment);
     } else {
       this.inbox.push(attachment, { arrived, size, since: now });
       this.#start(attachment, now);
@@ -312,7 +308,7 @@ export class Services {
       answers: answer.answers };
     const message = reply(replyTo ?? source, fields, now, from, from && recordOf(from.service.name, arrived, arrivedAt), trace);
     // #start() bounds the answers of handlers, except those to a stalled caller.
-    const most = this.#calls.outbox.isStalledCaller(message.destination, now) ? MOST_ANSWERS : answer.error ? INBOX_REFUSES : Infinity;
+    const most = this.#calls.outbox.isStalledCaller(message.destination, now) ? MOST_ANSWERS : answer.error ? ERROR_BYTES_MAX : Infinity;
     if (this.#calls.outbox.heldBytes > most && this.#calls.outbox.held(message.destination)) {
       this.#calls.giveUp(message, `${most / MiB} MiB wait already`);
     } else {
@@ -329,8 +325,5 @@ function cancelJob(job: Job): void {
 // Another copy of a refused envelope may have run, unless it is a map's call, which has no item yet. With the cause,
 // a pool still runs the job again.
 function marksOf({ envelope: { duplicate, headers } }: Arrived, code: string): object {
-  if (!duplicate || headers?.[MAP_HEADER] !== undefined) {
-    return {};
-  }
-  return code === "no-instance" ? { begun: true, causeCode: "given-up" } : code === "overloaded" ? { begun: true } : {};
+  return code === "no-instance" && duplicate && headers?.[MAP_HEADER] === undefined ? { begun: true, causeCode: "given-up" } : {};
 }

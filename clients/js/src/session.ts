@@ -9,13 +9,11 @@ const MOST_RETURNED = 64 << 20; // bytes of answers and one-way envelopes
 const MOST_CANCELS = 65_536;
 
 /** What the router's HELLO says about the session. */
-type Hello = { jobs?: unknown; address?: unknown; session?: unknown } | null;
+type Hello = { address?: unknown; session?: unknown };
 
 export class Session {
-  readonly id: Uint8Array | undefined;
-  /** The router of the latest connection has `jobs`. */
-  isActive = false;
-  /** That router has sent its ACK, and the connection is still there. */
+  readonly id: Uint8Array;
+  /** The router has sent its ACK, and the connection is still there. */
   isStopping = false;
   /** From the ACK until the next connection takes envelopes. */
   isRestarting = false;
@@ -32,7 +30,7 @@ export class Session {
   #untaken: Message[] = [];
   #cancels: Uint8Array[] = [];
 
-  constructor(id: Uint8Array | undefined) {
+  constructor(id: Uint8Array) {
     this.id = id;
   }
 
@@ -43,16 +41,15 @@ export class Session {
 
   /** True if the router's HELLO goes on with the connection before. */
   isContinuedBy(hello: Hello): boolean {
-    const named = hello?.session;
-    return this.isActive && hello?.address === this.#address && named instanceof Uint8Array && named.join() === this.id?.join();
+    const named = hello.session;
+    return hello.address === this.#address && named instanceof Uint8Array && named.join() === this.id.join();
   }
 
   /** A new connection has begun. Returns the CANCEL frames that have waited for it. */
   begin(hello: Hello): Uint8Array[] {
-    this.isActive = this.id !== undefined && hello?.jobs === true;
     this.graceEnds = Infinity;
     this.unconfirmed = new Unconfirmed();
-    this.#address = String(hello?.address);
+    this.#address = String(hello.address);
     return this.#cancels.splice(0);
   }
 
@@ -84,7 +81,7 @@ export class Session {
     this.isRestarting = this.isStopping;
     this.isStopping = false;
     this.lostAt = now;
-    this.graceEnds = this.isActive ? now + GRACE : Infinity;
+    this.graceEnds = now + GRACE;
     this.#returnedBytes = 0;
     return [...this.#returned.splice(0), ...this.#untaken.splice(0)];
   }

@@ -64,10 +64,7 @@ export async function* call(dialer: Dialer, caller: Caller, exchange: Exchange, 
     for (;;) {
       await caller.connected(); // a ticket from a router that stops would be of no use
       channel = await dialer.dial(deadline);
-      if (channel.router?.calls !== true) {
-        throw new JetwayError("unsupported", "this machine's router is too old for streamed calls");
-      }
-      request = caller.invite(channel, String(channel.router.address));
+      request = caller.invite(channel, String(channel.router?.address));
       if (await isJoined(channel)) {
         break;
       }

@@ -48,7 +48,7 @@ export class Topics {
   readonly #publisher = new Publisher();
   readonly #subscribers = new Map<number, Subscriber>();
   readonly #waits = new Map<number, Wait>();
-  #state: "starting" | "up" | "held" | "away" | "unsupported" = "starting";
+  #state: "starting" | "up" | "held" | "away" = "starting";
   #frames = new Queue<Uint8Array>(); // they go before the publisher's batches
   #isBatchDue = true; // a steady flow of credit must not keep batches back
   #lastId = 0;
@@ -82,9 +82,6 @@ export class Topics {
   // What the program does
 
   publish(topic: string, data: Uint8Array, now: number): Name {
-    if (this.#state === "unsupported") {
-      throw unsupported();
-    }
     const name = this.#publisher.add(topic, data);
     this.#trim(now);
     return name;
@@ -92,10 +89,6 @@ export class Topics {
 
   /** It may call `done` at once. */
   wait(goal: Goal, timeout: number, now: number, done: Wait["done"]): void {
-    if (this.#state === "unsupported") {
-      done(unsupported());
-      return;
-    }
     const wait = { goal, messages: goal === "subscribed" ? 0 : this.#publisher.added, since: now, timeout, done, isSent: false };
     const id = this.#newId();
     this.#waits.set(id, wait);
@@ -104,9 +97,6 @@ export class Topics {
   }
 
   subscribe(filter: string, options: SubscribeOptions, now: number): Subscriber {
-    if (this.#state === "unsupported") {
-      throw unsupported();
-    }
     const subscriber = new Subscriber(this.#newId(), filter, options, now, (body) => this.#send(body));
     this.#subscribers.set(subscriber.id, subscriber);
     if (this.#isConnected) {
@@ -152,16 +142,11 @@ export class Topics {
 
   // What the connection does
 
-  connected(isSupported: boolean, frameMax: number, now: number, hasNumbers = false): void {
+  connected(frameMax: number, now: number): void {
     const isLate = this.#state !== "starting";
-    this.#state = isSupported ? "up" : "unsupported";
-    if (!isSupported) {
-      this.#subscribers.forEach((subscriber) => { this.#end(subscriber, { error: unsupported() }); });
-      this.refuse(unsupported());
-      return;
-    }
+    this.#state = "up";
     this.#publisher.dataMax = Math.max(0, frameMax - FRAME_RESERVE);
-    this.#publisher.restore(hasNumbers).forEach((bytes) => { this.#frames.add(bytes); });
+    this.#publisher.restore().forEach((bytes) => { this.#frames.add(bytes); });
     this.#reportDrops();
     if (isLate) {
       this.#resubscribeAfter = this.#publisher.added;
@@ -340,8 +325,4 @@ export class Topics {
 
 function dropped(code: string, count: number, why: string): JetwayError {
   return new JetwayError(code, `dropped ${count} published message${count === 1 ? "" : "s"}: ${why}`);
-}
-
-function unsupported(): JetwayError {
-  return new JetwayError("unsupported", "this router has no topics. Upgrade it to 0.5.0 or newer");
 }

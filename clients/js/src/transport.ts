@@ -28,8 +28,8 @@ export interface Platform {
   /** Its transport can't pause. */
   readonly alwaysReads?: boolean;
   readonly host?: string;
-  /** Secret random bytes that name the client's session. Undefined if the platform has no source for them. */
-  readonly session: Uint8Array | undefined;
+  /** Secret random bytes that name the client's session. */
+  readonly session: Uint8Array;
   /** Throws an Error if there is nothing to connect to. */
   connect(listener: Listener): Transport;
   /** Calls this after what has arrived meanwhile has been read. */

@@ -47,12 +47,7 @@ export class Unconfirmed {
     return this.#written - this.#writtenAtPing >= PING_AFTER_ENVELOPES || this.#bytesSincePing >= PING_AFTER_BYTES;
   }
 
-  /** For envelopes that are never sent again. */
-  countOthers(count: number): void {
-    this.#written += count;
-  }
-
-  /** The PING says what its PONG confirms, so that no list of PINGs grows while the client doesn't read. */
+  /** The PING says what its PONG confirms, so the client needs no list of its PINGs. */
   ping(): Uint8Array {
     this.#writtenAtPing = this.#written;
     this.#bytesSincePing = 0;

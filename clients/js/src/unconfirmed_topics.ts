@@ -8,34 +8,27 @@ const BYTES_MAX = 8 << 20;
 const FRAME_OVERHEAD = 64;
 
 export class UnconfirmedTopics {
-  #isOn = false;
   readonly #kept = new Queue<{ first: number; count: number; bytes: Uint8Array }>();
   #bytes = 0;
   #next = 1;
   #isAnnounced = false;
 
-  /** `isOn` is false for a router before 0.6.0, which would publish a repeated message twice. */
-  beginConnection(isOn: boolean, frameMax: number): Uint8Array[] {
-    this.#isOn = isOn;
+  /** The frames to write again. */
+  beginConnection(frameMax: number): Uint8Array[] {
     this.#isAnnounced = false;
-    if (!isOn) {
-      this.confirm(this.#next);
-    }
     return [...this.#kept].flatMap(({ first, bytes }) => (bytes.length <= frameMax ? [frame(TOPIC, ["from", first, true]), bytes] : []));
   }
 
   /** What goes before a frame of messages or restored values. */
   announce(): Uint8Array[] {
-    const isDue = this.#isOn && !this.#isAnnounced;
+    const isDue = !this.#isAnnounced;
     this.#isAnnounced = true;
     return isDue ? [frame(TOPIC, ["from", this.#next, false])] : [];
   }
 
   keep(bytes: Uint8Array, count: number): void {
-    if (this.#isOn) {
-      this.#kept.add({ first: this.#next, count, bytes });
-      this.#bytes += bytes.length + FRAME_OVERHEAD;
-    }
+    this.#kept.add({ first: this.#next, count, bytes });
+    this.#bytes += bytes.length + FRAME_OVERHEAD;
     this.#next += count;
     while (this.#bytes > BYTES_MAX && this.#kept.size > 1) {
       this.#forgetOldest();

@@ -35,7 +35,6 @@ export interface Flush {
 
 /** Keeps each message under its number in the session, and notes failures for the flushes that wait. */
 export class Unsettled {
-  isOn = false;
   /** How many envelopes the earlier connections of the session have brought. */
   earlier = 0;
   readonly flushes = new Set<Flush>();
@@ -54,22 +53,15 @@ export class Unsettled {
     return this.#kept.length === this.#settled;
   }
 
-  begin(isOn: boolean, earlier: number): void {
-    if (!isOn || earlier === 0) {
+  begin(earlier: number): void {
+    if (earlier === 0) {
       this.failAll("the router has restarted, and doesn't continue the session");
     }
-    this.isOn = isOn;
     this.earlier = earlier;
   }
 
   /** The message must have its ordinal. */
   add(message: Message, bytes: number): void {
-    if (!this.isOn) {
-      if (this.#unheard === undefined || this.flushes.size > 0) { // a stack trace takes long
-        this.note(message, new JetwayError("unsupported", "this machine's router is too old to say whether messages are handled"));
-      }
-      return;
-    }
     const count = message.fields.batch?.sizes.length ?? 1;
     this.#kept.push({ first: this.earlier + message.ordinal - count + 1, count, open: count, message, bytes });
     this.#bytes += bytes;

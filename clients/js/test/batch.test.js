@@ -8,19 +8,18 @@ import { readEnvelope } from "../dist/envelope.js";
 import { ACK, GOODBYE, HOLD, POSSIBLE_DUPLICATE, RESUME } from "../dist/frames.js";
 import { encode } from "../dist/msgpack.js";
 import { Router } from "./mesh.js";
-import { ADDRESS, MiB, World } from "./world.js";
+import { ADDRESS, MiB, SESSION, World } from "./world.js";
 
-const session = new Uint8Array(16).fill(7);
 const dataOf = (envelopes) => envelopes.map(({ data }) => data);
 
 function sender(items) {
-  const world = new World({ session });
+  const world = new World();
   world.ends = [];
   world.protocol.call({
     kind: "send", destination: "sink", timeout: 5000, fields: { batch: packBatch("sink", undefined, items) },
     done: () => world.ends.push("done"), failed: ({ code }) => world.ends.push(code),
   }, world.now);
-  return world.greet(ADDRESS, { jobs: true });
+  return world.greet();
 }
 
 async function sink(router) {
@@ -77,7 +76,7 @@ test("after a restart, only the part of a batch that the router has not taken is
       }
       world.hears(GOODBYE, { code: "shutdown" });
       world.pass(150);
-      world.greet(ADDRESS, { jobs: true, session, received: taken });
+      world.greet(ADDRESS, { session: SESSION, received: taken, earlier: taken });
       assert.deepEqual([dataOf(world.envelopes()), world.ends], [[...items, 4].slice(taken), ["done"]], `${moment}, ${taken}`);
     }
   }

@@ -12,6 +12,7 @@ import { ACK, ENVELOPE, FrameReader, frame, HELLO, PING, PONG } from "../dist/fr
 import { decode, encode } from "../dist/msgpack.js";
 import { overSocket } from "../dist/socket.js";
 import { Program } from "./mesh.js";
+import { FEATURES } from "./world.js";
 
 async function listen(test) {
   const folder = mkdtempSync(join(tmpdir(), "jetway-js-"));
@@ -34,7 +35,7 @@ function playRouter(socket, continues) {
     for (const { kind, body } of reader.read(new Uint8Array(bytes))) {
       const value = decode(body);
       if (kind === HELLO) {
-        socket.write(frame(HELLO, { address: "client-1@a", jobs: true, ...(continues && { session: value.session, received: 0 }) }));
+        socket.write(frame(HELLO, { address: "client-1@a", ...FEATURES, ...(continues && { session: value.session, received: 0 }) }));
       } else if (kind === PING) {
         socket.write(frame(PONG, value));
       } else if (kind === ENVELOPE) {

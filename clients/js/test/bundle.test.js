@@ -30,8 +30,9 @@ async function main() {
 main().then((seen) => process.stdout.write(JSON.stringify(seen), () => process.exit()));
 `;
 
-// Node 18 has no WebSocket. This one carries the same frames on the router's socket.
+// Node 18 has no global crypto and no WebSocket. This WebSocket carries the same frames on the router's socket.
 const WEB_SOCKET = `
+globalThis.crypto ??= require("node:crypto").webcrypto;
 globalThis.WebSocket = class {
   constructor() {
     this.socket = require("node:net").connect(process.env.JETWAY_SOCKET, () => this.onopen());

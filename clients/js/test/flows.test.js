@@ -7,16 +7,14 @@ import { packBatch } from "../dist/batch.js";
 import { ENVELOPE, FLOW, frame, PROGRESS, SETTLES, setFlags } from "../dist/frames.js";
 import { envelopeOf, FAILED, RAISED, RELEASED } from "../dist/unsettled.js";
 import { Program, Router } from "./mesh.js";
-import { ADDRESS, MiB, World } from "./world.js";
+import { MiB, World } from "./world.js";
 
-const session = new Uint8Array(16).fill(7);
-const WITH_FLOWS = { jobs: true, backlog: true, flows: true };
 const bodiesOf = (kind, frames) => frames.filter(([one]) => one === kind).map(([, body]) => body);
 
 /** A client that serves `stage`, and has got one message with each of these fields. */
 function stage(concurrency, ...messages) {
-  const world = new World({ session }).serve("stage", concurrency);
-  world.greet(ADDRESS, WITH_FLOWS).envelopes();
+  const world = new World().serve("stage", concurrency);
+  world.greet().envelopes();
   world.hears(FLOW, ["flow", 1, false]);
   for (const fields of messages) {
     const bytes = frame(ENVELOPE, { source: "client-5@a", destination: "stage", ...fields });
@@ -47,11 +45,11 @@ test("the error that replaces a too large answer names its hairpin", () => {
 test("a flush writes one PROGRESS over a network, also if it began before the connection", () => {
   for (const network of [true, false]) {
     for (const when of ["never", "before HELLO", "after HELLO"]) {
-      const world = new World({ session, network });
+      const world = new World({ network });
       const flush = (moment) => moment === when && world.protocol.flushHandled(5000, world.now, () => {});
       world.call("a", "far", { kind: "send" });
       flush("before HELLO");
-      const frames = world.greet(ADDRESS, WITH_FLOWS).written();
+      const frames = world.greet().written();
       flush("after HELLO");
       assert.equal(bodiesOf(PROGRESS, [...frames, ...world.written()]).length, network && when !== "never" ? 1 : 0, when);
     }
@@ -100,27 +98,11 @@ test("the messages of a failed batch are unpacked in linear time", () => {
   assert(reads < 10 * items.length, `${reads} reads`);
 });
 
-test("with an older router, the messages before a flush make one error for it", (test) => {
-  const world = new World({ session });
-  const { mock } = test.mock.method(world.protocol.unsettled, "note");
-  world.call("connects", "far");
-  world.greet(ADDRESS, { jobs: true });
-  const thrown = [];
-  for (let round = 0; round < 2; ++round) {
-    for (const name of ["a", "b", "c"]) {
-      world.call(name, "far", { kind: "send" });
-    }
-    world.envelopes();
-    world.protocol.flushHandled(5000, world.now, (error) => thrown.push(error?.code));
-  }
-  assert.deepEqual([thrown, mock.callCount()], [["unsupported", "unsupported"], 2]);
-});
-
 test("close() reports an unsettled message once if the router is away", () => {
   for (const isAway of [true, false]) {
-    const world = new World({ session });
+    const world = new World();
     world.call("a", "far", { kind: "send" });
-    world.greet(ADDRESS, WITH_FLOWS).envelopes();
+    world.greet().envelopes();
     if (isAway) {
       world.protocol.lost("it closed the connection", world.now);
     }

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { ATTACH, DETACH, ENVELOPE, FrameReader, GOODBYE, HOLD, PING, PONG, RESUME } from "../dist/frames.js";
+import { ATTACH, DETACH, DISCARD, ENVELOPE, FrameReader, GOODBYE, HOLD, PING, PONG, PROGRESS, RESUME, WORK } from "../dist/frames.js";
 import { ADDRESS, MiB, World } from "./world.js";
 
 const connected = (options) => {
@@ -143,14 +143,14 @@ test("names come back with the connection, each for itself", () => {
   world.call("a", "elsewhere");
   world.greet("client-2@machine-a");
   const frames = world.written();
-  assert.deepEqual(frames.map(([kind]) => kind), [ATTACH, PING, ATTACH, PING]);
+  assert.deepEqual(frames.map(([kind]) => kind), [PROGRESS, WORK, ATTACH, PING, ATTACH, PING]);
   // The router refuses `adder` now. Everything else waits until the names are settled.
   world.hears(ENVELOPE, { source: "router@machine-a", destination: "client-2@machine-a", error: { code: "forbidden" } });
   world.did = [];
-  world.hears(PONG, frames[1][1]);
+  world.hears(PONG, frames[3][1]);
   assert.deepEqual(world.did, [["refused", "forbidden"]]);
   assert.deepEqual(world.written(), []);
-  world.hears(PONG, frames[3][1]);
+  world.hears(PONG, frames[5][1]);
   assert.equal(world.envelopes().length, 1);
 });
 
@@ -183,25 +183,23 @@ test("handlers pause while 8 MiB of their answers wait", () => {
   }
 });
 
-test("reading pauses while 8 MiB wait for handlers, and the router gets signs of life", () => {
-  const world = connected().serve("slow");
-  world.envelopes();
-  for (let id = 0; id < 9; ++id) {
-    assert.equal(world.protocol.reading, true);
-    world.hears(ENVELOPE, { source: "asker", destination: "slow", id, data: new Uint8Array(MiB) });
+test("a router without flows is refused like one that says GOODBYE `version`", () => {
+  const [old, dismissing] = [new World(), new World()].map((world) => world.serve("adder"));
+  const errors = [];
+  old.protocol.call({ kind: "request", destination: "store", fields: {}, timeout: 5000, failed: (error) => errors.push(error) }, old.now);
+  old.greet(ADDRESS, { flows: undefined });
+  const message = "the router is older than 0.6.0, which this library needs: upgrade the router";
+  assert.deepEqual(errors.map((error) => [error.code, error.message, error.mayHaveRun]), [["version", message, false]]);
+  dismissing.protocol.opened(dismissing.now);
+  dismissing.hears(GOODBYE, { code: "version", message });
+  for (const world of [old, dismissing]) {
+    world.call("later", "store");
+    assert.deepEqual([world.outcomes, world.did, world.written()], [{ adder: "version", later: "version" }, ["open", "drop"], []]);
   }
-  assert.equal(world.protocol.reading, false);
-  for (let second = 0; second < 3; ++second) {
-    world.pass(1000);
-    assert.deepEqual(world.written(), [[PONG, null]]);
-  }
-  const asked = world.call("a", "store"); // its answer must be read
-  world.envelopes();
-  assert.equal(world.protocol.reading, true);
-  world.protocol.cancel(asked);
-  assert.equal(world.protocol.reading, false);
-  world.finish("done");
-  assert.equal(world.protocol.reading, true);
+  assert.deepEqual(old.warnings, dismissing.warnings);
+  old.pass(100);
+  old.greet().call("upgraded", "store");
+  assert.equal(old.envelopes().length, 1);
 });
 
 test("handlers and envelopes that take very long are named", () => {
@@ -266,7 +264,9 @@ test("close() gives back the names, waits for handlers, and leaves", () => {
   world.finish("one");
   world.finish("two");
   const last = world.written();
-  assert.deepEqual(last.map(([kind, { data }]) => [kind, data]), [[ENVELOPE, "one"], [ENVELOPE, "two"], [GOODBYE, undefined]]);
+  assert.deepEqual(last.map(([kind, { data }]) => [kind, data]), [[ENVELOPE, "one"], [ENVELOPE, "two"], [PING, undefined]]);
+  world.hears(PONG, last[2][1]);
+  assert.deepEqual(world.written().map(([kind]) => kind), [PROGRESS, GOODBYE]);
   assert.deepEqual(world.did, ["finish"]);
   world.protocol.lost("it closed the connection", world.now);
   assert.deepEqual(world.did, ["finish", "closed"]);
@@ -282,7 +282,7 @@ test("close() ends in time, whatever the router and the handlers do", () => {
   world.protocol.close(8000, world.now);
   world.written();
   world.pass(8000);
-  assert.deepEqual(world.written().map(([, body]) => body.error?.code), ["failed"]);
+  assert.deepEqual(world.written().map(([kind, body]) => [kind, body.error?.code]), [[DISCARD, undefined], [ENVELOPE, "failed"], [PING, undefined]]);
   world.pass(2000);
   assert.equal(world.did.at(-1), "closed");
 });

@@ -5,15 +5,14 @@ import { test } from "node:test";
 
 import { ACK, DETACH, ENVELOPE, GOODBYE, PING, PONG, RETURN, WORK } from "../dist/frames.js";
 import { encode } from "../dist/msgpack.js";
-import { ADDRESS, MiB, World } from "./world.js";
+import { ADDRESS, MiB, SESSION, World } from "./world.js";
 
-const session = new Uint8Array(16).fill(7);
 const HOUR = 3_600_000;
 
-/** A client that serves `render`, at a router with `jobs`. */
+/** A client that serves `render`. */
 function worker(concurrency = 1) {
-  const world = new World({ session }).serve("render", concurrency);
-  world.greet(ADDRESS, { jobs: true, calls: true }).envelopes();
+  const world = new World().serve("render", concurrency);
+  world.greet().envelopes();
   world.did = [];
   return world;
 }
@@ -29,7 +28,7 @@ function stops(world, taken) {
 
 function continues(world, received, more = {}) {
   world.pass(150);
-  world.greet(ADDRESS, { jobs: true, calls: true, session, received, ...more });
+  world.greet(ADDRESS, { session: SESSION, received, earlier: received, ...more });
 }
 
 function returns(world, destination, fields) {
@@ -67,7 +66,7 @@ test("a returned one-way envelope is reported as lost after 30 s", () => {
 });
 
 test("a returned envelope loses a source that the next router would refuse", () => {
-  for (const [next, sources] of [[{ session }, [ADDRESS, "render@machine-a"]], [{ address: "client-2@machine-a" }, [undefined, undefined]]]) {
+  for (const [next, sources] of [[{ session: SESSION }, [ADDRESS, "render@machine-a"]], [{ address: "client-2@machine-a" }, [undefined, undefined]]]) {
     const world = worker();
     getsJob(world, 1);
     world.protocol.close(8000, world.now);
@@ -125,7 +124,7 @@ test("the first WORK lists at most 4,096 jobs, and fits into a frame", () => {
     }
     stops(world, 0);
     continues(world, 0, { limits: { maxFrame } });
-    const [[kind, work]] = world.written();
+    const [, [kind, work]] = world.written();
     assert.deepEqual([kind, work.services[0].count, work.jobs[0].id], [WORK, 5000, 0]);
     assert(maxFrame > MiB ? work.jobs.length === 4096 : encode(work).length < maxFrame);
   }
@@ -140,7 +139,7 @@ test("`finished` doesn't fall when an answer has to be sent again", () => {
   assert.deepEqual(world.written(), [[WORK, { services: [], finished: 1, asked: true }]]);
   stops(world, 0);
   continues(world, 0);
-  const [[, { finished, jobs }]] = world.written();
+  const [, [, { finished, jobs }]] = world.written();
   assert.deepEqual([finished, jobs], [1, [{ service: "render", source: "client-5@a", id: 1, ageMs: 150 }]]);
 });
 

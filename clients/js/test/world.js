@@ -1,6 +1,7 @@
 // The protocol without a network: a test says what comes, and what time it is.
 
 import assert from "node:assert/strict";
+import { basename } from "node:path";
 
 import { ENVELOPE, FrameReader, frame, HELLO, PING, PONG } from "../dist/frames.js";
 import { decode, encode, Packed } from "../dist/msgpack.js";
@@ -8,6 +9,9 @@ import { Protocol } from "../dist/protocol.js";
 
 export const MiB = 1 << 20;
 export const ADDRESS = "client-1@machine-a";
+export const SESSION = new Uint8Array(16).fill(7);
+/** The flags in a router's HELLO to this library. */
+export const FEATURES = { calls: true, jobs: true, backlog: true, topics: true, flows: true };
 
 /** A Protocol with a made-up router and a made-up clock. */
 export class World {
@@ -17,13 +21,12 @@ export class World {
   jobs = [];
   outcomes = {}; // by the name of a call
 
-  constructor({ network = false, session } = {}) {
-    this.session = session;
+  constructor({ network = false } = {}) {
     const note = (what) => (value) => void this.did.push(value === undefined ? what : [what, value.code ?? value]);
     this.protocol = new Protocol({
       open: note("open"), drop: note("drop"), finish: note("finish"), connected: note("connected"), refused: note("refused"),
       closed: note("closed"), warn: (_kind, text) => this.warnings.push(text), warnAlways: (text) => this.warnings.push(text),
-    }, { where: "/router.sock", network, session, random: () => 0.5 });
+    }, { where: "/router.sock", network, session: SESSION, backlog: "usual", random: () => 0.5 });
   }
 
   // The frames that the protocol writes now, as [kind, body].
@@ -67,9 +70,9 @@ export class World {
 
   greet(address = ADDRESS, more = {}) {
     this.protocol.opened(this.now);
-    const { session } = this;
-    assert.deepEqual(this.written(), [[HELLO, { protocol: [1], role: "service", services: [], calls: true, ...(session && { session }) }]]);
-    this.hears(HELLO, { protocol: [1], role: "router", address, limits: { maxFrame: 16 * MiB }, ...more });
+    const asked = { calls: true, backlog: true, topics: true, flows: true, session: SESSION, program: basename(process.argv[1]) };
+    assert.deepEqual(this.written(), [[HELLO, { protocol: [1], role: "service", services: [], ...asked }]]);
+    this.hears(HELLO, { protocol: [1], role: "router", address, limits: { maxFrame: 16 * MiB }, ...FEATURES, ...more });
     return this;
   }
 
