@@ -13,7 +13,7 @@ const CALLS_MAX = 512;
 const QUEUE_TIMEOUT = 600_000; // then a call is made again
 const UNABLE_HOLD = 30_000; // meanwhile, the slot of a worker that doesn't know maps draws no further calls
 const WARNING_DELAY = 3000;
-const FINAL_CODES = ["forbidden", "unsupported", "closed", "bad-envelope"];
+const FINAL_CODES = ["forbidden", "unsupported", "closed", "bad-envelope", "version"];
 
 export class Dispatcher extends Caller {
   failure: { reason: unknown } | undefined;
