@@ -198,7 +198,7 @@ def declared_types(source: str, marker: str) -> Iterator[Declaration]:
             for member, about in statements(textwrap.dedent(body.replace("public:\n", "")), marker):
                 signature = re.sub(r" = this\.#[^}]*(?= \})", "", without_body(member))  # a private default value
                 is_private = re.match(r"(\w+ )*\*?#|protected |private ", signature) or "= delete" in signature
-                if not is_private and not about.startswith(("For the library", "For member pointers")):
+                if not is_private and not about.startswith("For the library"):
                     name = re.search(r"([~\w]+)\]?(?:<[^(]*>)?(?:\(|: )", signature)
                     members.append(Declaration(name[1] if name else signature, signature, about))
             head = named[0].strip() + ("\npublic:" if body.startswith("public:") else "")
@@ -234,10 +234,8 @@ def cpp_page() -> Iterator[str]:
     yield from client_introduction("C++", "cpp")
     yield "Include `<jetway/jetway.h>`, which grows with each release. All names are in the namespace `jetway`."
     folder = ROOT / "clients/cpp/include/jetway"
-    headers = [*folder.glob("*.h"), folder / "detail/subscription.h", folder / "detail/topic_message.h"]
-    for header in sorted(headers, key=lambda path: (path.stem != "client", path.stem)):
+    for header in sorted(folder.glob("*.h"), key=lambda path: (path.stem != "client", path.stem)):
         public = re.sub(r"^namespace detail \{.*?// namespace detail", "", read(header), flags=re.M | re.S)
-        public = re.sub(r"detail::(?=Subscri|TopicMessage)", "", public)
         for declared in declared_types(public, "//"):
             yield from section(declared, "cpp")
 

@@ -74,7 +74,7 @@ if(is_alone)
   install(DIRECTORY include/jetway DESTINATION include)
   install(TARGETS jetway-client EXPORT jetway)
   install(EXPORT jetway NAMESPACE jetway:: FILE jetwayTargets.cmake DESTINATION ${package})
-  # Programs of earlier releases keep working, so this one also satisfies find_package(jetway 0.1).
+  # A version in find_package() is a minimum, so this release also satisfies find_package(jetway 0.6).
   write_basic_package_version_file(jetwayConfigVersion.cmake COMPATIBILITY AnyNewerVersion ARCH_INDEPENDENT)
   # Without a build, only the headers are installed.
   install(FILES $<TARGET_FILE:jetway-compiled> DESTINATION ${CMAKE_INSTALL_LIBDIR} OPTIONAL)

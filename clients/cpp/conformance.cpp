@@ -3,7 +3,6 @@
 //     cmake -S clients/cpp -B build -DJETWAY_CLIENT_CONFORMANCE=ON && cmake --build build
 //     clients/conformance/run build/jetway-conformance
 #include <jetway/client.h>
-#include <jetway/subscription.h>
 #include <poll.h>
 
 #include <array>

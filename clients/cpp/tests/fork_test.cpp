@@ -1,7 +1,6 @@
 // What a child of fork() inherits from a program with a client.
 #include <doctest/doctest.h>
 #include <jetway/client.h>
-#include <jetway/subscription.h>
 #include <sys/wait.h>
 
 #include "code_of.h"

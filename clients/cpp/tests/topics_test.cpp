@@ -1,6 +1,6 @@
 // Topics with threads and loops, and the client's bounds. clients/conformance tests the protocol.
 #include <doctest/doctest.h>
-#include <jetway/jetway.h>
+#include <jetway/client.h>
 
 #include "code_of.h"
 #include "router.h"

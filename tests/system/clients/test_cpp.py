@@ -10,8 +10,8 @@ from tests.fixtures.harness import BINARY, ROOT, TestCase, run_program, until
 PROJECT = f"""\
 cmake_minimum_required(VERSION 3.14)
 project(mine CXX)
-find_package(jetway 0.1 REQUIRED)
-find_package(jetway 0.2 REQUIRED)
+find_package(jetway REQUIRED)
+find_package(jetway 0.6 REQUIRED)
 add_executable(service {ROOT}/clients/cpp/examples/service.cpp)
 target_link_libraries(service jetway::client)
 add_executable(own_loop {ROOT}/clients/cpp/examples/own_loop.cpp)

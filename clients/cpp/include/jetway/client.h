@@ -1,4 +1,4 @@
-// The class Client. Programs include `jetway/jetway.h`, which has all names of the library.
+// The class Client. Like `jetway/jetway.h`, this header declares all names of the library.
 //
 //     jetway::Client client;
 //     client.serve("adder", [](const jetway::Envelope& asked) {
@@ -18,9 +18,9 @@
 #include <vector>
 
 #include "jetway/detail/handler.h"
-#include "jetway/detail/subscription.h"
 #include "jetway/options.h"
 #include "jetway/stream.h"
+#include "jetway/subscription.h"
 #include "jetway/version.h"
 
 namespace jetway {
@@ -66,7 +66,6 @@ public:
                      const Headers& headers = {});
 
     // The same with an array, as in `request("adder", {40, 2})`. One value in braces is that value.
-    template <class = void>
     Envelope request(const std::string& destination, std::initializer_list<Value> items,
                      Duration timeout = {}, const Headers& headers = {}) {
         const Value data = items.size() > 1    ? Value::Array(items)
@@ -80,15 +79,6 @@ public:
     std::uint64_t request(const std::string& destination, const Value& data,
                           std::function<void(const Envelope&)> done, Duration timeout = {},
                           const Headers& headers = {});
-
-    // For member pointers with the result `void`, which request() had at first. An ordinary call
-    // prefers the function above, because that is no template.
-    template <class = void>
-    void request(const std::string& destination, const Value& data,
-                 std::function<void(const Envelope&)> done, Duration timeout,
-                 const Headers& headers) {
-        request(destination, data, std::move(done), timeout, headers);
-    }
 
     // Ends a request with the error `cancelled`, and tells its handler. Does nothing if it has ended.
     void cancel(std::uint64_t request);
@@ -134,17 +124,15 @@ public:
     //
     // With a `callback`, run() or process() calls it with each message, one at a time, while the Subscription
     // lives. If the router ends such a subscription, Options::on_error gets the reason.
-    [[nodiscard]] detail::Subscription subscribe(
-        const std::string& filter, const detail::Subscribing& subscribing = {},
-        std::function<void(const detail::TopicMessage&)> callback = {});
+    [[nodiscard]] Subscription subscribe(const std::string& filter,
+                                         const Subscribing& subscribing = {},
+                                         std::function<void(const TopicMessage&)> callback = {});
 
-    #ifdef JETWAY_NEW_OVERLOADS
-    // The same with the default options. It needs `jetway/jetway.h` as the first header of this library.
+    // The same with the default options.
     template <class Function, class = detail::IfTopicCallback<Function>>
-    [[nodiscard]] detail::Subscription subscribe(const std::string& filter, Function callback) {
+    [[nodiscard]] Subscription subscribe(const std::string& filter, Function callback) {
         return subscribe(filter, {}, std::move(callback));
     }
-    #endif
 
     // Calls handlers and callbacks until close(), SIGTERM or SIGINT. After a signal it finishes what has come,
     // until a second signal or Options::shutdown_timeout. Signals that the program handles itself are left to it.

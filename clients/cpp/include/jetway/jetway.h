@@ -4,10 +4,6 @@
 // jetway`, which could make your own names ambiguous.
 #pragma once
 
-// A second overload makes a member's address ambiguous, so programs with the older headers get none.
-// These overloads are templates, which change neither the class's layout nor the compiled library.
-#define JETWAY_NEW_OVERLOADS
-
 #include "jetway/answer.h"
 #include "jetway/cancellation.h"
 #include "jetway/client.h"
@@ -16,5 +12,6 @@
 #include "jetway/options.h"
 #include "jetway/stream.h"
 #include "jetway/subscription.h"
+#include "jetway/topic_message.h"
 #include "jetway/value.h"
 #include "jetway/version.h"

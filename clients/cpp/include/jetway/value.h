@@ -15,7 +15,6 @@
 #include <variant>
 #include <vector>
 
-#include "jetway/detail/extension.h"
 #include "jetway/error.h"
 
 namespace jetway {
@@ -46,8 +45,21 @@ class Value {
 public:
     using Array = std::vector<Value>;
     using Map = std::vector<std::pair<Value, Value>>;  // in the order in which it was written
-    using Extension = detail::Extension;               // {type, data}
-    using Timestamp = detail::Timestamp;               // {seconds, nanoseconds}
+
+    // Bytes whose meaning sender and receiver have agreed on. Negative types belong to msgpack itself.
+    struct Extension {
+        std::int8_t type = 0;
+        Bytes data;
+
+        friend bool operator==(const Extension& left, const Extension& right) {
+            return left.type == right.type && left.data == right.data;
+        }
+    };
+
+    struct Timestamp {
+        std::int64_t seconds = 0;       // since 1970-01-01 00:00 UTC
+        std::uint32_t nanoseconds = 0;  // after that second
+    };
 
     Value() = default;  // nil
     Value(std::nullptr_t) {}
@@ -76,7 +88,7 @@ public:
     // A template, so that `Value({1, bytes})` still means an array.
     template <class = void>
     Value(Extension extension) : content_(std::move(extension)) {}
-    Value(Timestamp time) : content_(detail::pack_timestamp(time)) {}
+    Value(Timestamp time);
     // Any other vector, such as std::vector<double>, becomes an array.
     template <class Item, std::enable_if_t<std::is_convertible_v<const Item&, Value>, int> = 0>
     Value(const std::vector<Item>& items) : content_(Array(items.begin(), items.end())) {}
@@ -206,9 +218,7 @@ private:
     Array read(const Array*) const { return array(); }
     Map read(const Map*) const { return map(); }
     Extension read(const Extension*) const { return get<Extension>("an extension"); }
-    Timestamp read(const Timestamp*) const {
-        return detail::unpack_timestamp(get<Extension>("a timestamp"));
-    }
+    Timestamp read(const Timestamp*) const;
     Value read(const Value*) const { return *this; }
 
     template <class Item>
@@ -293,7 +303,66 @@ struct Field {
     bool is_literal;
 };
 
+// A timestamp has one of three forms, all big-endian:
+//      4 bytes: seconds
+//      8 bytes: nanoseconds in 30 bits, seconds in 34
+//     12 bytes: nanoseconds in 32 bits, signed seconds in 64
+inline constexpr std::int8_t timestamp_type = -1;
+inline constexpr unsigned timestamp_seconds_bits = 34;
+
+inline std::uint32_t checked_nanoseconds(std::uint64_t nanoseconds) {
+    if (nanoseconds > 999'999'999) {
+        throw JetwayError("bad-data", "a timestamp has more than 999999999 nanoseconds");
+    }
+    return static_cast<std::uint32_t>(nanoseconds);
+}
+
+inline Value::Extension pack_timestamp(Value::Timestamp time) {
+    Value::Extension packed{timestamp_type, {}};
+    const auto append = [&packed](std::uint64_t number, unsigned size) {
+        while (size-- > 0) {
+            packed.data.push_back(static_cast<std::uint8_t>(number >> (8 * size)));
+        }
+    };
+    const auto seconds = static_cast<std::uint64_t>(time.seconds);
+    const std::uint64_t nanoseconds = checked_nanoseconds(time.nanoseconds);
+    if (seconds >> timestamp_seconds_bits == 0) {
+        const std::uint64_t both = nanoseconds << timestamp_seconds_bits | seconds;
+        append(both, both <= UINT32_MAX ? 4 : 8);
+    } else {
+        append(nanoseconds, 4);
+        append(seconds, 8);
+    }
+    return packed;
+}
+
+inline Value::Timestamp unpack_timestamp(const Value::Extension& packed) {
+    const std::size_t size = packed.data.size();
+    if (packed.type != timestamp_type || (size != 4 && size != 8 && size != 12)) {
+        throw JetwayError("bad-data", "the data has an extension that is no timestamp");
+    }
+    const auto read = [&packed](std::size_t begin, std::size_t end) {
+        std::uint64_t number = 0;
+        for (std::size_t i = begin; i < end; ++i) {
+            number = number << 8U | packed.data[i];
+        }
+        return number;
+    };
+    if (size == 12) {
+        return {static_cast<std::int64_t>(read(4, 12)), checked_nanoseconds(read(0, 4))};
+    }
+    const std::uint64_t both = read(0, size);
+    return {static_cast<std::int64_t>(both % (std::uint64_t{1} << timestamp_seconds_bits)),
+            checked_nanoseconds(both >> timestamp_seconds_bits)};
+}
+
 }  // namespace detail
+
+inline Value::Value(Timestamp time) : content_(detail::pack_timestamp(time)) {}
+
+inline Value::Timestamp Value::read(const Timestamp*) const {
+    return detail::unpack_timestamp(get<Extension>("a timestamp"));
+}
 
 template <class>
 Value::Value(std::initializer_list<detail::Field> fields) {

@@ -44,6 +44,8 @@ inline Envelope answer_in(const Outcome& outcome) {
     return failed;
 }
 
+}  // namespace detail
+
 JETWAY_INLINE std::optional<TopicMessage> Subscription::next(Duration timeout) {
     return engine_->next(*state_, timeout);
 }
@@ -61,8 +63,6 @@ JETWAY_INLINE void Subscription::close() {
 JETWAY_INLINE bool Subscription::is_closed() const {
     return !engine_ || engine_->is_foreign() || !engine_->is_open(*state_);
 }
-
-}  // namespace detail
 
 JETWAY_INLINE void Client::attach(const std::string& name, detail::Handler handler,
                                   const Serving& serving) {
@@ -206,11 +206,11 @@ JETWAY_INLINE void Client::flush_handled(Duration timeout) {
     engine().flush_handled(deadline);
 }
 
-JETWAY_INLINE detail::Subscription Client::subscribe(
-    const std::string& filter, const detail::Subscribing& subscribing,
-    std::function<void(const detail::TopicMessage&)> callback) {
+JETWAY_INLINE Subscription Client::subscribe(const std::string& filter,
+                                             const Subscribing& subscribing,
+                                             std::function<void(const TopicMessage&)> callback) {
     detail::TopicEngine& running = topics();
-    detail::Subscribing asked = subscribing;
+    Subscribing asked = subscribing;
     asked.wait_for_router = asked.wait_for_router && !engine().is_stopping();
     return {{engine_, &running}, running.subscribe(filter, asked, std::move(callback))};
 }

@@ -66,7 +66,7 @@ public:
             for (const Value& item : *array) {
                 this->value(item);
             }
-        } else if (const auto* other = value.get_if<Extension>()) {
+        } else if (const auto* other = value.get_if<Value::Extension>()) {
             extension(*other);
         } else {
             map(value.map().size());
@@ -78,7 +78,7 @@ public:
     }
 
 private:
-    void extension(const Extension& extension) {
+    void extension(const Value::Extension& extension) {
         const std::size_t size = extension.data.size();
         unsigned power = 0;  // 1, 2, 4, 8 and 16 bytes have codes of their own
         while (power <= 4 && size != std::size_t{1} << power) {
@@ -297,7 +297,7 @@ private:
             }
             case Type::ext: {  // its size includes the byte of the type
                 const std::uint8_t* begin = take(item.size);
-                return Extension{static_cast<std::int8_t>(*begin), Bytes(begin + 1, at_)};
+                return Value::Extension{static_cast<std::int8_t>(*begin), Bytes(begin + 1, at_)};
             }
             case Type::array: {
                 Value::Array array;

@@ -6,7 +6,7 @@
 #include <set>
 
 #include "jetway/detail/call.h"
-#include "jetway/detail/topic_message.h"
+#include "jetway/topic_message.h"
 
 namespace jetway::detail {
 

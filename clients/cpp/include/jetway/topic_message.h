@@ -7,7 +7,7 @@
 
 #include "jetway/value.h"
 
-namespace jetway::detail {
+namespace jetway {
 
 struct Subscribing {
     bool latest = false;           // each topic's current value, and then always its newest
@@ -24,4 +24,4 @@ struct TopicMessage {
     bool gone = false;                    // with `latest`: the value has ended, and `data` is nil
 };
 
-}  // namespace jetway::detail
+}  // namespace jetway
