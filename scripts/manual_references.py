@@ -197,6 +197,8 @@ def declared_types(source: str, marker: str) -> Iterator[Declaration]:
             members = []
             for member, about in statements(textwrap.dedent(body.replace("public:\n", "")), marker):
                 signature = re.sub(r" = this\.#[^}]*(?= \})", "", without_body(member))  # a private default value
+                if member.startswith("struct "):  # a nested type is shown with its fields
+                    signature = member.partition("\n\n")[0].removesuffix("\n};") + "\n};"
                 is_private = re.match(r"(\w+ )*\*?#|protected |private ", signature) or "= delete" in signature
                 if not is_private and not about.startswith("For the library"):
                     name = re.search(r"([~\w]+)\]?(?:<[^(]*>)?(?:\(|: )", signature)
