@@ -179,15 +179,12 @@ void Client::on_turn_end() {
 
     if (has_stopped()) {
         say_goodbye();
-    } else if (stream_ != nullptr) {
-        const bool reads = core_->services.reads();
-        if (std::exchange(is_reading_, reads) != reads) {
-            reads ? stream_->start_reading() : stream_->stop_reading();
+    } else if (stream_ == nullptr && dialler_ == nullptr) {
+        if (now >= protocol.dial_at()) {
+            begin_to_connect();
+        } else {
+            next = std::min(next, protocol.dial_at());
         }
-    } else if (dialler_ == nullptr && now >= protocol.dial_at()) {
-        begin_to_connect();
-    } else if (dialler_ == nullptr) {
-        next = std::min(next, protocol.dial_at());
     }
     timer_.set(base::Instant(std::min(next, protocol.next_tick()).time_since_epoch()));
 }
@@ -245,8 +242,8 @@ void Client::on_dialled(base::Result<std::unique_ptr<io::Stream>> stream) {
     }
     stream_ = std::move(*stream);
     stream_->set_handler(this);
-    is_reading_ = false;
     core_->protocol.connected(core_->now());
+    stream_->start_reading();
     wake();
 }
 

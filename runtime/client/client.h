@@ -99,7 +99,7 @@ public:
 
     bool is_open() const;
     // Why the last connection has ended or failed: the code of GOODBYE, `closed`, `no-router`,
-    // `bad-frame`, or one of runtime/transport/dialler.h. Empty if none has.
+    // `bad-frame`, `version`, or one of runtime/transport/dialler.h. Empty if none has.
     const base::Error& why_closed() const { return why_closed_; }
     // The last connection's address (`client-…@machine`), and its router's machine.
     const std::string& address() const { return address_; }
@@ -240,7 +240,6 @@ private:
     std::string machine_id_;
     bool is_woken_ = false;
     bool is_stopping_ = false;
-    bool is_reading_ = false;
     base::Instant dial_until_{};
     io::Timer redial_;
     io::Timer timer_;

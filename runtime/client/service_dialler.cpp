@@ -46,11 +46,6 @@ void ServiceDialler::on_connected(base::Result<std::unique_ptr<io::Stream>> stre
     }
     stream_ = std::make_unique<transport::DataStream>(
         std::move(*stream), [this](const envelope::Hello& router) {
-            if (is_accepting_ && !router.calls) {
-                stream_->close();
-                return finish(base::Error{"unsupported",
-                                          "this machine's router is too old for streamed calls"});
-            }
             ticket_ = router.address;
             finish(std::unique_ptr<io::Stream>(std::move(stream_)));
         });

@@ -25,7 +25,6 @@ public:
     ServiceDialler(io::Loop& loop, transport::Target router, Options options, std::string service,
                    Done on_done);
     // For the caller of a streamed call: the Stream comes when the router has given it a ticket.
-    // The error is `unsupported` if the router is too old.
     struct Accepting {
         std::string destination;
     };

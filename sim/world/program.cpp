@@ -147,7 +147,7 @@ void Program::send(const Request& message, std::function<void(const base::Error&
 }
 
 void Program::limit_buffers(std::size_t bytes) {
-    core_->services.limit_buffers(bytes);
+    core_->protocol.calls().limit_answers_aside(bytes);
 }
 
 void Program::close(base::Duration timeout) {
@@ -332,11 +332,6 @@ void Program::turn() {
         return world_.hang_up(*this);
     }
     begin_jobs();  // their answers may have got room
-    if (!core_->services.reads()) {
-        reading = false;
-    } else if (!std::exchange(reading, true)) {
-        world_.resume_reading(*this);
-    }
     next = std::min({next, protocol.next_tick(), connection == 0 ? protocol.dial_at() : next});
     if (next != detail::Time::max() && base::Instant(next.time_since_epoch()) < wakes_at_) {
         wakes_at_ = base::Instant(next.time_since_epoch());

@@ -177,8 +177,8 @@ void TopicClient::on_bytes(World& /*world*/, base::ByteView bytes) {
         if (frame.kind == envelope::Kind::hello) {
             ++epoch_;
             is_flushed_ = true;
-            core_->topics.opened(true, world_.host(host_).options.terminal.max_frame,
-                                 detail::Time(world_.now().time_since_epoch()), true);
+            core_->topics.opened(world_.host(host_).options.terminal.max_frame,
+                                 detail::Time(world_.now().time_since_epoch()));
             flush();
         } else if (frame.kind == envelope::Kind::ping) {
             send(frame.body, envelope::Kind::pong);

@@ -96,7 +96,7 @@ void check_frames(base::ByteView bytes) {
 
 void check_topic_frame(base::ByteView bytes) {
     detail::Topics topics([](const JetwayError&) {});
-    topics.opened(true, 1U << 20U, {});
+    topics.opened(1U << 20U, {});
     topics.publish("t/a", "1");
     const std::uint32_t id = topics.subscribe("t/**", {.latest = true}, {});
     try {

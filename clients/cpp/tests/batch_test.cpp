@@ -25,17 +25,20 @@ struct Scripted {
         greet();
     }
 
+    // `received` is how many envelopes the router has taken on the last connection.
     void greet(int received = 0) {
+        earlier += received;
         protocol.connected(now);
-        receive(FrameKind::hello, Value::Map{{"address", "client-1@a"},
-                                             {"jobs", true},
-                                             {"backlog", true},
-                                             {"session", protocol.session()},
-                                             {"received", received},
-                                             {"limits", Value::Map{{"maxFrame", 200}}}});
+        receive(FrameKind::hello, router_hello("client-1@a", 200,
+                                               {{"session", protocol.session()},
+                                                {"received", received},
+                                                {"earlier", earlier}}));
     }
+    // The router has taken so many messages on this connection, and they are handled.
     void stop_after(int received) {
         receive(FrameKind::ack, received);
+        receive(FrameKind::settled,
+                Value::Array(1, Value::Array{earlier + 1, received, 0, nullptr}));
         protocol.disconnected(JetwayError("shutdown", "it restarts"), now);
     }
     void receive(FrameKind kind, const Value& body) {
@@ -70,6 +73,7 @@ struct Scripted {
     }
 
     Time now{1h};
+    int earlier = 0;
     int lost = 0;
     std::optional<JetwayError> failure;
     Protocol protocol{

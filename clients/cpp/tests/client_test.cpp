@@ -213,12 +213,12 @@ TEST_CASE("wrong use is told at once") {
 }
 
 TEST_CASE("a failed message is logged once, and before run() or close() calls on_error") {
-    const Router router(true);
+    const Router router;
     int lines = 0;
     int errors = 0;
     jetway::Options options;
     options.log = [&](int, std::string_view text) {
-        lines += text.find("refused: overloaded") == 0 ? 1 : 0;
+        lines += text.find("refused: no-route") == 0 ? 1 : 0;
     };
     options.on_error = [&](const JetwayError&) { ++errors; };
     Client client(router.path(), options);
@@ -227,4 +227,28 @@ TEST_CASE("a failed message is logged once, and before run() or close() calls on
     CHECK((lines == 1 && errors == 0));
     client.close();
     CHECK((lines == 1 && errors == 1));
+}
+
+TEST_CASE("each kind of call fails with `version` at a router without flows, and has not run") {
+    const Router router(false);
+    const std::function<void(Client&)> calls[] = {
+        [](Client& client) { client.request("adder"); },
+        [](Client& client) { client.send("adder"); },
+        [](Client& client) { client.stream("adder"); },
+        [](Client& client) { client.serve("adder", [](const Envelope&) {}); },
+        [](Client& client) { client.publish("temp"); },
+        [](Client& client) { (void)client.subscribe("temp"); }};
+    jetway::Options options;
+    options.timeout = patience;
+    options.log = [](int, std::string_view) {};
+    for (const auto& call : calls) {
+        Client client(router.path(), options);
+        try {
+            call(client);
+            FAIL("the call has succeeded");
+        } catch (const JetwayError& error) {
+            CHECK(error.code == "version");
+            CHECK_FALSE(error.may_have_run);
+        }
+    }
 }

@@ -2,6 +2,8 @@
 #include <doctest/doctest.h>
 #include <jetway/detail/services.h>
 
+#include "router_hello.h"
+
 using jetway::Bytes;
 using jetway::JetwayError;
 using jetway::Value;
@@ -10,7 +12,7 @@ using namespace std::chrono_literals;
 
 namespace {
 
-// A client without a socket, which serves `stage`. The test plays a router that has flows.
+// A client without a socket, which serves `stage`. The test plays the router.
 struct InFlows {
     explicit InFlows(bool is_network = false)
         : protocol({{}, is_network}, {[](const std::string&) {},
@@ -23,14 +25,10 @@ struct InFlows {
     // `earlier` is how many envelopes the router has got so far.
     void greet(int earlier = 0) {
         protocol.connected(now);
-        receive(FrameKind::hello, Value::Map{{"address", "client-1@a"},
-                                             {"jobs", true},
-                                             {"backlog", true},
-                                             {"flows", true},
-                                             {"session", protocol.session()},
-                                             {"received", earlier},
-                                             {"earlier", earlier},
-                                             {"limits", Value::Map{{"maxFrame", 1000}}}});
+        receive(FrameKind::hello, router_hello("client-1@a", 1000,
+                                               {{"session", protocol.session()},
+                                                {"received", earlier},
+                                                {"earlier", earlier}}));
         receive(FrameKind::flow, Value::Array{"flow", 1, false});
     }
     void receive(FrameKind kind, const Value& body, std::uint8_t flags = 0) {

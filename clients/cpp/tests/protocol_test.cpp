@@ -2,6 +2,8 @@
 #include <doctest/doctest.h>
 #include <jetway/detail/protocol.h>
 
+#include "router_hello.h"
+
 using jetway::Duration;
 using jetway::JetwayError;
 using jetway::Value;
@@ -50,8 +52,18 @@ struct Harness {
     void greet() {
         protocol.connected(now);
         written();
-        receive(FrameKind::hello,
-                Value::Map{{"address", "client-1@a"}, {"limits", Value::Map{{"maxFrame", 1000}}}});
+        receive(FrameKind::hello, router_hello("client-1@a", 1000));
+    }
+
+    // The envelopes among them.
+    Value::Array envelopes() {
+        Value::Array all;
+        for (const auto& [kind, body] : written()) {
+            if (kind == FrameKind::envelope) {
+                all.push_back(body);
+            }
+        }
+        return all;
     }
 
     void call(const std::string& name, const std::string& destination, const Value& data = {},
@@ -83,8 +95,7 @@ TEST_CASE_FIXTURE(Harness,
     REQUIRE(frames.size() == 1);
     CHECK(frames[0].first == FrameKind::hello);
     wait(400ms);
-    receive(FrameKind::hello,
-            Value::Map{{"address", "client-1@a"}, {"limits", Value::Map{{"maxFrame", 1000}}}});
+    receive(FrameKind::hello, router_hello("client-1@a", 1000));
     frames = written();
     REQUIRE(frames.size() == 1);
     CHECK(frames[0].second["timeoutMs"].as<int>() == 600);
@@ -128,9 +139,9 @@ TEST_CASE_FIXTURE(Harness, "a call of which no byte has left goes out by the nex
     CHECK(ended["second"] == "link-lost");
     CHECK(ended.count("third") == 0);
     greet();
-    const auto frames = written();
-    REQUIRE(frames.size() == 1);
-    CHECK(frames[0].second["data"].as<int>() == 3);
+    const Value::Array sent = envelopes();
+    REQUIRE(sent.size() == 1);
+    CHECK(sent[0]["data"].as<int>() == 3);
 }
 
 TEST_CASE_FIXTURE(Harness, "calls to a held destination wait in order, and no others") {
@@ -214,9 +225,7 @@ TEST_CASE("a network connection that says nothing is given up") {
     Time now = Clock::now();
     protocol.connected(now);
     jetway::Bytes hello;
-    write_frame(
-        hello, FrameKind::hello,
-        pack(Value::Map{{"address", "client-1@a"}, {"limits", Value::Map{{"maxFrame", 1000}}}}));
+    write_frame(hello, FrameKind::hello, pack(router_hello("client-1@a", 1000)));
     protocol.received(hello.data(), hello.size(), now);
     protocol.written(protocol.output(now).second);
     now += 5s;

@@ -1,5 +1,5 @@
 // A small router inside the test process. It brings envelopes to attached names and to `client-…` addresses.
-// With `has_flows`, it refuses all messages in SETTLED.
+// A message counts as handled when it is delivered.
 // Each subscription gets all published messages, whatever its filter and credit.
 #pragma once
 
@@ -15,9 +15,12 @@
 #include <thread>
 #include <vector>
 
+#include "router_hello.h"
+
 class Router {
 public:
-    explicit Router(bool has_flows = false)
+    // Without `has_flows`, its HELLO is that of a router which the library refuses.
+    explicit Router(bool has_flows = true)
         : has_flows_(has_flows),
           path_("/tmp/jetway-test-" + std::to_string(::getpid()) + "-" + std::to_string(next_++) +
                 ".sock") {
@@ -115,12 +118,8 @@ private:
         for (jetway::detail::Frame frame; from.reader.next(frame);) {
             const Value body = jetway::detail::Unpacker(frame.body).value();
             if (frame.kind == FrameKind::hello) {
-                const Value hello = Value::Map{{"address", from.address},
-                                               {"topics", true},
-                                               {"backlog", true},
-                                               {"jobs", has_flows_},
-                                               {"flows", has_flows_},
-                                               {"limits", Value::Map{{"maxFrame", 16 << 20}}}};
+                const Value hello = has_flows_ ? router_hello(from.address, 16 << 20)
+                                               : Value::Map{{"address", from.address}};
                 write(from, FrameKind::hello, jetway::detail::pack(hello));
             } else if (frame.kind == FrameKind::ping) {
                 write(from, FrameKind::pong, frame.body);
@@ -132,8 +131,7 @@ private:
                 on_topic(from, body);
             } else if (frame.kind == FrameKind::envelope) {
                 ++from.envelopes;
-                (frame.flags & jetway::detail::settles_flag) != 0 ? refuse_message(from)
-                                                                  : deliver(from, body.map());
+                on_envelope(from, body, (frame.flags & jetway::detail::settles_flag) != 0);
             }
         }
         return true;
@@ -159,12 +157,26 @@ private:
         }
     }
 
-    static void refuse_message(const Connection& from) {
-        const Value fate = Value::Array{from.envelopes, 1, 3, Value::Map{{"code", "overloaded"}}};
-        write(from, FrameKind::settled, jetway::detail::pack(Value::Array(1, fate)));
+    void on_envelope(const Connection& from, const Value& envelope, bool is_message) {
+        constexpr int handled = 0;
+        constexpr int refused = 3;
+        const bool is_delivered = deliver(from, envelope.map());
+        const Value error =
+            Value::Map{{"code", "no-route"}, {"message", "nobody has it"}, {"at", "a"}};
+        if (is_message) {
+            const Value fate = Value::Array{from.envelopes, 1, is_delivered ? handled : refused,
+                                            is_delivered ? Value() : error};
+            write(from, FrameKind::settled, jetway::detail::pack(Value::Array(1, fate)));
+        } else if (!is_delivered) {
+            write(from, FrameKind::envelope,
+                  jetway::detail::pack(Value::Map{{"source", "router@a"},
+                                                  {"destination", from.address},
+                                                  {"inReplyTo", envelope["id"]},
+                                                  {"error", error}}));
+        }
     }
 
-    void deliver(const Connection& from, Value::Map envelope) {
+    bool deliver(const Connection& from, Value::Map envelope) {
         if (Value(envelope)["source"].is_nil()) {
             envelope.emplace(envelope.begin(), "source", from.address);
         }
@@ -172,15 +184,10 @@ private:
         for (const Connection& to : connections_) {
             if (to.address == destination || to.names.count(destination) != 0) {
                 write(to, FrameKind::envelope, jetway::detail::pack(envelope));
-                return;
+                return true;
             }
         }
-        const Value::Map error{{"code", "no-route"}, {"message", "nobody has it"}, {"at", "a"}};
-        write(from, FrameKind::envelope,
-              jetway::detail::pack(Value::Map{{"source", "router@a"},
-                                              {"destination", from.address},
-                                              {"inReplyTo", Value(envelope)["id"]},
-                                              {"error", error}}));
+        return false;
     }
 
     inline static std::atomic<int> next_{1};

@@ -75,13 +75,6 @@ TEST_CASE("a callback that always has another message doesn't starve handlers") 
     CHECK(busy.is_closed());
 }
 
-TEST_CASE("a router before 0.6.0 can't end a value") {
-    const Router router;
-    jetway::Client client(router.path());
-    client.publish("job/1", "runs");
-    CHECK_THROWS_WITH(client.end_value("job/1"), doctest::Contains("unsupported"));
-}
-
 TEST_CASE("a callback needs no options, and a wildcard of MQTT is a literal with one warning") {
     const Router router;
     std::vector<std::string> lines;
@@ -147,7 +140,7 @@ TEST_CASE("kept messages are fitted to the frames of the next router") {
     for (int i = 0; i < 100; ++i) {
         topics.publish("kept", std::string(i == 50 ? max_frame : 500, 'x'));
     }
-    topics.opened(true, max_frame, {});
+    topics.opened(max_frame, {});
     jetway::Bytes output;
     topics.write_to(output);
     jetway::detail::FrameReader reader;
@@ -155,7 +148,8 @@ TEST_CASE("kept messages are fitted to the frames of the next router") {
     std::uint64_t count = 0;
     for (jetway::detail::Frame frame; reader.next(frame);) {
         CHECK(frame.body.size() < max_frame);
-        count += jetway::detail::Unpacker(frame.body).array() / 2;
+        const jetway::Value body = jetway::detail::Unpacker(frame.body).value();
+        count += body[0] == "publish" ? body.array().size() / 2 : 0;
     }
     CHECK(count == 99);
     CHECK(reported == std::vector<std::string>{"too-large"});
@@ -166,7 +160,7 @@ TEST_CASE("a renewed subscription fits into the router's frames, however many va
     using Array = jetway::Value::Array;
     constexpr std::size_t max_frame = 10'000;
     jetway::detail::Topics topics([](const jetway::JetwayError& why) { FAIL(why.code); });
-    topics.opened(true, max_frame, {});
+    topics.opened(max_frame, {});
     jetway::Subscribing options;
     options.latest = true;
     const std::uint32_t id = topics.subscribe("doors/*", options, {});
@@ -177,7 +171,7 @@ TEST_CASE("a renewed subscription fits into the router's frames, however many va
         REQUIRE(topics.next(id));
     }
     topics.closed({});
-    topics.opened(true, max_frame, {});
+    topics.opened(max_frame, {});
     jetway::Bytes output;
     topics.write_to(output);
     REQUIRE(!output.empty());

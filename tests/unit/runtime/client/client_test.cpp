@@ -50,6 +50,20 @@ TEST_SUITE("client.client") {
         CHECK(client.error().detail == "`echo` is reserved");
     }
 
+    TEST_CASE("a router without flows is refused, and a call to it has not run") {
+        Runtime runtime;
+        FakeRouter router(runtime);
+        router.has_flows = false;
+        Client client(runtime, router.at(), {});
+        const auto answer = client.request(to("x"), 60s);
+        REQUIRE_FALSE(answer);
+        CHECK(answer.error().code == "version");
+        CHECK(answer.error().detail ==
+              "the router is older than 0.6.0, which this library needs: upgrade the router");
+        CHECK_FALSE(client.may_have_run());
+        CHECK(router.of(Kind::envelope).empty());
+    }
+
     TEST_CASE("a server that isn't a router is an error") {
         Runtime runtime;
         FakeRouter router(runtime);

@@ -57,6 +57,7 @@ public:
     // Answers HELLO and PING by itself, unless a test changes that.
     bool greets = true;
     bool answers_pings = true;
+    bool has_flows = true;
     std::uint32_t max_frame = std::uint32_t{16} << 20U;
 
     void send(envelope::Kind kind, const base::Bytes& body) {
@@ -89,6 +90,8 @@ public:
         hello.incarnation = 1;
         hello.address = "client-1@machine-a";
         hello.max_frame = max_frame;
+        hello.calls = hello.jobs = hello.backlog = hello.topics = true;
+        hello.flows = has_flows;
         base::Bytes body;
         envelope::append_hello(body, hello);
         send(envelope::Kind::hello, body);

@@ -97,6 +97,7 @@ public:
                (hold != nullptr && hold->has_waiting && !held_.is_stalled_caller(destination, now));
     }
     Holds& holds() { return held_; }
+    // Simulations use it to reach the limit with few bytes.
     void limit_answers_aside(std::size_t bytes) { answers_aside_max_ = bytes; }
     // How many calls the program has made.
     std::uint64_t started() const { return started_; }
@@ -121,9 +122,8 @@ public:
         return is_written ? std::optional<std::string>(std::move(destination)) : std::nullopt;
     }
 
-    // The connection is ready for envelopes. With `keeps`, they are kept until the router confirms them.
-    void opened(std::string machine, std::size_t max_frame, bool keeps = false) {
-        keeps_ = keeps;
+    // The connection is ready for envelopes.
+    void opened(std::string machine, std::size_t max_frame) {
         envelopes_written_ = confirmed_ = 0;
         open_ = true;
         refusal_.reset();
@@ -148,7 +148,7 @@ public:
             const auto found = calls_.find(id);
             if (found != calls_.end() && found->second.begins >= sent) {
                 move(found->second, Step::queued);  // no byte of it has left
-            } else if (found != calls_.end() && keeps_ && found->second.is_answer()) {
+            } else if (found != calls_.end() && found->second.is_answer()) {
                 keep(id, found->second);
                 finish(id, {});
             }
@@ -237,7 +237,6 @@ public:
     Unconfirmed& unconfirmed() { return unconfirmed_; }
     const Unconfirmed& unconfirmed() const { return unconfirmed_; }
     std::uint64_t envelopes_written() const { return envelopes_written_; }
-    void count_other_envelopes(std::uint64_t count) { envelopes_written_ += count; }
 
     // Calls visit(call) for each answer that is not written yet.
     template <class Visit>
@@ -317,7 +316,7 @@ public:
     void written() {
         for (const std::uint64_t id : std::exchange(writing_, {})) {
             const auto found = calls_.find(id);
-            if (found != calls_.end() && keeps_) {
+            if (found != calls_.end()) {
                 keep(id, found->second);
             }
             if (found != calls_.end() && found->second.call.asks()) {
@@ -425,13 +424,8 @@ private:
             kept.answers = std::move(call.answers);
             kept.in_reply_to = std::move(call.in_reply_to);
         }
-        if (kept.is_message && unsettled_.is_on()) {
+        if (kept.is_message) {
             return unsettled_.add({entry.number, id, std::move(kept)});
-        }
-        if (kept.is_message && unsettled_.wants_note()) {
-            unsettled_.note(id, JetwayError("unsupported",
-                                            "this machine's router is too old to say whether "
-                                            "messages are handled"));
         }
         unconfirmed_.add({entry.number, id, std::move(kept)});
     }
@@ -604,8 +598,7 @@ private:
     }
 
     std::uint8_t flags_of(const Call& call) const {
-        return call.flags |
-               (call.is_message && unsettled_.is_on() ? settles_flag : std::uint8_t{0});
+        return call.flags | (call.is_message ? settles_flag : std::uint8_t{0});
     }
 
     void write_rest(Bytes& output, std::uint64_t id, Entry& entry) {
@@ -642,7 +635,7 @@ private:
 
     void fail(std::uint64_t id, const JetwayError& error) {
         const Entry& entry = calls_.at(id);
-        if (entry.call.kind == Call::Kind::again && entry.call.is_message && unsettled_.is_on()) {
+        if (entry.call.kind == Call::Kind::again && entry.call.is_message) {
             unsettled_.give_up(id, entry.call,
                                JetwayError("link-lost", "an envelope to " + entry.call.destination +
                                                             " is lost: " + error.message));
@@ -703,7 +696,6 @@ private:
     std::uint64_t confirmed_ = 0;
     std::uint64_t envelopes_written_ = 0;  // on this connection
     Bytes head_;                           // of the envelope that write() packs
-    bool keeps_ = false;
     bool is_suspended_ = false;
 
     bool open_ = false;

@@ -48,28 +48,8 @@ public:
         }
     }
 
-    // For a router that knows no DISCARD. A service gets no error, since its handler would see it.
-    // Returns the number of envelopes.
-    std::uint64_t write_errors(Bytes& output) {
-        std::uint64_t written = 0;
-        for (const auto& [one, count] : std::exchange(counts_, {})) {
-            const Value::Map error{
-                {"code", one.code},
-                {"message", one.message},
-                {"destination", one.answer_to.empty() ? one.service : one.answer_to}};
-            const Bytes body = pack(Value::Map{{"destination", one.source}, {"error", error}});
-            const bool is_told = one.notifies && one.source.rfind("client-", 0) == 0;
-            for (std::uint64_t i = 0; is_told && i < count && written < errors_max;
-                 ++i, ++written) {
-                write_frame(output, FrameKind::envelope, body);
-            }
-        }
-        return written;
-    }
-
 private:
     static constexpr std::size_t kinds_max = 4'096;
-    static constexpr std::uint64_t errors_max = 65'536;
 
     std::map<Discard, std::uint64_t> counts_;
 };

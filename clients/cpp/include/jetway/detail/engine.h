@@ -43,8 +43,7 @@ public:
                      },
                      [this] { failed(); }}),
           wire_(mutex_, protocol_, std::move(router),
-                {[this](Time now) { return turn(now); }, [this] { return services_.reads(); },
-                 [this] { end(); }}) {
+                {[this](Time now) { return turn(now); }, [this] { end(); }}) {
         protocol_.failures().listen(
             [this](const JetwayError& error) { log(4, std::string("refused: ") + error.what()); });
         wire_.start();
@@ -186,9 +185,6 @@ public:
             return false;
         }
         Job job = inbox_.take(runner);
-        if (is_paused_ && services_.reads()) {
-            wire_.wake();
-        }
         lock.unlock();
         if (job.incoming.is_one_way() && !job.handler->answers_later) {
             handle_one_way(job, runner);
@@ -307,10 +303,6 @@ private:
         const auto channel = std::make_shared<Channel>("link-lost");
         const Value hello = channel->open(router_, options_.token, "accept", destination, deadline,
                                           protocol_.session());
-        if (hello["calls"] != Value(true)) {
-            throw not_run(
-                JetwayError("unsupported", "this machine's router is too old for streamed calls"));
-        }
         Bytes ticket;
         Packer(ticket).text("stream").value(hello["address"]);
         call.rest.insert(call.rest.begin(), ticket.begin(), ticket.end());
@@ -366,9 +358,6 @@ private:
         }
         const std::uint64_t id = protocol_.calls().next_id();
         protocol_.calls().start(std::move(call), now);
-        if (is_paused_) {
-            wire_.wake();
-        }
         return id;
     }
 
@@ -447,7 +436,7 @@ private:
         const std::lock_guard<std::mutex> lock(mutex_);
         const bool had_news = protocol_.flows().has_news();
         const bool has_next = due_.empty() && !inbox_.has_job(Runner::any) && !log_.has_lines() &&
-                              !is_paused_ && protocol_.calls().has_room_for_answers() &&
+                              protocol_.calls().has_room_for_answers() &&
                               inbox_.take_next_one_way(job);
         if (!had_news && protocol_.flows().has_news()) {
             wire_.wake();  // for the time of the next report
@@ -712,7 +701,6 @@ private:
         if (protocol_.calls().unsettled().has_flushes()) {
             wire_.notify_all(changed_);
         }
-        is_paused_ = !services_.reads();
         return next;
     }
 
@@ -749,8 +737,7 @@ private:
     WriteGatherer gatherer_{options_.batch_writes};
 
     bool has_ended_ = false;
-    bool is_paused_ = false;  // the wire doesn't read
-    bool is_full_ = false;    // handlers wait until the router has read more answers
+    bool is_full_ = false;  // handlers wait until the router has read more answers
 
     Protocol protocol_;
     Services services_{protocol_};

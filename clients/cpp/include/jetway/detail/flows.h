@@ -42,24 +42,23 @@ struct Flow {
 // A flow stays while one of its messages is unfinished.
 class Flows {
 public:
-    bool is_on() const { return is_on_; }
     bool holds() const { return holds_; }
     // True if begin() would not make it hold.
-    bool has_allowance() const { return !is_on_ || (!holds_ && begun_ < ahead_); }
+    bool has_allowance() const { return !is_connected_ || (!holds_ && begun_ < ahead_); }
     bool has_news() const { return has_news_; }
     // When report() should be written.
     Time due_at() const {
-        return !is_on_     ? Time::max()
-               : is_due_   ? Time()
+        return !is_connected_ ? Time::max()
+               : is_due_      ? Time()
                : has_news_ ? reported_at_ + (begun_ >= burst_min ? burst_interval : report_interval)
                            : Time::max();
     }
     // True if handlers were held, and have been let go since the last call.
     bool take_has_let_go() { return std::exchange(has_let_go_, false); }
 
-    void begin_connection(bool is_on, bool is_first) {
-        is_on_ = is_on;
-        is_due_ = holds_ = is_whole_ = is_on && !is_first;
+    void begin_connection(bool is_first) {
+        is_connected_ = true;
+        is_due_ = holds_ = is_whole_ = !is_first;
         ahead_ = 1;
         begun_ = read_ = read_reported_ = 0;
         next_ = {};
@@ -67,7 +66,7 @@ public:
     }
     void end_connection() {
         has_let_go_ = has_let_go_ || holds_;
-        is_on_ = is_due_ = holds_ = false;
+        is_connected_ = is_due_ = holds_ = false;
     }
 
     // The next messages of the connection have this flow, from this number on.
@@ -93,7 +92,7 @@ public:
         place.flow->begun = place.number;
         place.flow->running.push_back(place.number);
         note_change(*place.flow);
-        if ((++begun_ > ahead_ || is_out_of_turn) && is_on_) {
+        if ((++begun_ > ahead_ || is_out_of_turn) && is_connected_) {
             is_due_ = holds_ = true;
         }
     }
@@ -147,9 +146,9 @@ public:
 
     void on_settled() { is_due_ = is_due_ || ++read_ - read_reported_ >= read_reports_max; }
     // Over a network, the router holds back good news until the first PING or PROGRESS.
-    void ask_for_fates() { is_due_ = is_due_ || (is_on_ && !has_reported_); }
+    void ask_for_fates() { is_due_ = is_due_ || (is_connected_ && !has_reported_); }
     // Returns false if that was said before.
-    bool close() { return is_on_ && !std::exchange(is_closing_, true); }
+    bool close() { return is_connected_ && !std::exchange(is_closing_, true); }
 
     // The body of PROGRESS. written() must follow.
     Value::Map report(Time now) {
@@ -249,7 +248,7 @@ private:
     std::uint64_t read_reported_ = 0;
     Time reported_at_{};
     Time swept_at_{};
-    bool is_on_ = false;  // there is a connection, and its router takes PROGRESS
+    bool is_connected_ = false;
     bool is_due_ = false;
     bool holds_ = false;
     bool has_let_go_ = false;

@@ -91,14 +91,11 @@ public:
     void remove(const std::string& name) { services_.erase(name); }
 
     // Returns an error if the envelope must be refused.
-    std::optional<JetwayError> put(Incoming& incoming, std::size_t most_bytes, Time now) {
+    std::optional<JetwayError> put(Incoming& incoming, Time now) {
         const auto found = find(incoming.envelope.destination);
         if (found == services_.end() || has_given_up_) {
             return JetwayError("no-instance",
                                "this program doesn't serve " + incoming.envelope.destination);
-        }
-        if (bytes_ > 0 && bytes_ + incoming.size() > most_bytes) {
-            return JetwayError("overloaded", "too much waits for `" + found->first + "` already");
         }
         bytes_ += incoming.size() + incoming.followers.bytes;
         if (incoming.envelope.in_reply_to.is_nil() &&

@@ -72,8 +72,6 @@ public:
     void describe_backlog_by(std::function<Value::Map()> describe) {
         describe_backlog_ = std::move(describe);
     }
-    // True if the router limits what waits for each service, so that the client can always read.
-    bool has_backlog_limit() const { return has_backlog_; }
     // Everything that this client gives up is reported here.
     void discard(Discard what) { discards_.add(std::move(what)); }
     void log(int level, const std::string& text) const { events_.log(level, text); }
@@ -128,13 +126,13 @@ public:
         Value::Map request{{"destination", destination}, {"id", id}};
         if (calls_.is_suspended() && cancels_.size() < cancels_max) {
             cancels_.emplace_back(std::move(request));
-        } else if (state_ == State::up && has_calls_) {
+        } else if (state_ == State::up) {
             write(FrameKind::cancel, std::move(request));
         }
     }
 
     void renew(const std::string& source, const Value& id) {
-        if (state_ == State::up && has_backlog_ && !calls_.is_suspended()) {
+        if (state_ == State::up && !calls_.is_suspended()) {
             write(FrameKind::renew, Value::Map{{"source", source}, {"id", id}});
         }
     }
@@ -188,12 +186,12 @@ public:
         }
         topics_.end(control_);
         pass_failures_on();
-        if (flows_.is_on() && flows_.has_news()) {
+        if (greeted && flows_.has_news()) {
             write(FrameKind::progress, flows_.report(heard_));
         }
         flows_.end_connection();
         if (greeted) {
-            report_discards();
+            discards_.write_frames(control_);
             write(FrameKind::goodbye,
                   Value::Map{{"code", "shutdown"}, {"message", "the client ends"}});
         }
@@ -278,7 +276,7 @@ public:
             output_.clear();
             written_ = 0;
             if (!discards_.empty() && state_ == State::up && !calls_.is_suspended()) {
-                report_discards();
+                discards_.write_frames(control_);
             }
             if (options_.network && calls_.unsettled().has_flushes()) {
                 flows_.ask_for_fates();
@@ -356,14 +354,6 @@ public:
         return calls;
     }
 
-    // Call it while the owner doesn't read, and so sees no PING. Any frame shows the router that
-    // this client lives. The router's silence doesn't count meanwhile.
-    void show_life(Time now) {
-        heard_ = now;
-        write(FrameKind::pong, {});
-        report_work(false, false, now);
-    }
-
 private:
     enum class State { away, greeting, up, ended };
 
@@ -404,9 +394,10 @@ private:
         }
     }
 
-    void report_work(bool is_asked, bool has_jobs, Time now) {
-        if (has_jobs_ && describe_work_) {
-            Value::Map work = describe_work_(has_jobs, now);
+    // A report that the router has not asked for follows a reconnect, so it lists each job.
+    void report_work(bool is_asked, Time now) {
+        if (describe_work_) {
+            Value::Map work = describe_work_(!is_asked, now);
             work.emplace_back("asked", is_asked);
             write(FrameKind::work, std::move(work));
         }
@@ -422,14 +413,6 @@ private:
                 : answer.asked_by.empty();  // a caller has its timeout
         discard({answer.service, answer.asked_by.empty() ? answer.destination : answer.asked_by,
                  answer.destination, "link-lost", text, !is_told});
-    }
-
-    void report_discards() {
-        if (has_backlog_) {
-            discards_.write_frames(control_);
-        } else {
-            calls_.count_other_envelopes(discards_.write_errors(control_));
-        }
     }
 
     void hold(const Value& body, Time now) {
@@ -491,16 +474,14 @@ private:
                 break;
             case FrameKind::flow:
                 if (const auto start = Unpacker(frame.body).value().as<Value::Array>();
-                    flows_.is_on() && start.size() >= 3) {
+                    start.size() >= 3) {
                     flows_.start(start[0].as<std::string>(), start[1].as<std::uint64_t>(),
                                  start[2] == Value(true));
                 }
                 break;
             case FrameKind::settled:
-                if (flows_.is_on()) {
-                    calls_.unsettled().settle(Unpacker(frame.body).value());
-                    flows_.on_settled();
-                }
+                calls_.unsettled().settle(Unpacker(frame.body).value());
+                flows_.on_settled();
                 break;
             case FrameKind::topic:
                 topics_.received(std::move(frame.body));
@@ -525,22 +506,18 @@ private:
                 break;
             }
             case FrameKind::work:
-                report_work(true, false, now);
+                report_work(true, now);
                 break;
             case FrameKind::backlog:
-                if (has_backlog_ && describe_backlog_) {
+                if (describe_backlog_) {
                     write(FrameKind::backlog, describe_backlog_());
                 }
                 break;
             case FrameKind::ack:
-                if (has_jobs_) {
-                    calls_.suspend(Unpacker(frame.body).value().as<std::uint64_t>(), now);
-                }
+                calls_.suspend(Unpacker(frame.body).value().as<std::uint64_t>(), now);
                 break;
             case FrameKind::returned:
-                if (has_jobs_) {
-                    take_back(Unpacker(frame.body).value(), now);
-                }
+                take_back(Unpacker(frame.body).value(), now);
                 break;
             case FrameKind::goodbye: {
                 const Value why = Unpacker(frame.body).value();
@@ -555,28 +532,28 @@ private:
         if (state_ != State::greeting) {
             throw JetwayError("bad-frame", "the router sent a second HELLO");
         }
+        if (hello["flows"] != Value(true)) {
+            throw not_run(JetwayError(
+                "version",
+                "the router is older than 0.6.0, which this library needs: upgrade the router"));
+        }
         const auto max_frame = hello["limits"]["maxFrame"].as<std::size_t>();
         address_ = hello["address"].as<std::string>();
-        has_calls_ = hello["calls"] == Value(true);
-        has_jobs_ = hello["jobs"] == Value(true);
-        has_backlog_ = hello["backlog"] == Value(true);
         restart_ends_ = Time::max();
-        const bool continues = has_jobs_ && hello["session"] == Value(session_);
+        const bool continues = hello["session"] == Value(session_);
         const std::uint64_t earlier =
             hello["earlier"].is_nil() ? 0 : hello["earlier"].as<std::uint64_t>();
         Unsettled& unsettled = calls_.unsettled();
         if (continues) {  // perhaps also on a connection whose HELLO never came
-            calls_.continue_session(unsettled.is_on() && earlier > 0
-                                        ? earlier - unsettled.earlier()
-                                        : hello["received"].as<std::uint64_t>(),
-                                    now);
+            calls_.continue_session(
+                earlier > 0 ? earlier - unsettled.earlier() : hello["received"].as<std::uint64_t>(),
+                now);
         } else {
             calls_.end_session();
         }
-        const bool has_flows = has_jobs_ && hello["flows"] == Value(true);
         unsettled_fail_at_ = Time::max();
-        unsettled.begin_connection(has_flows, earlier);
-        flows_.begin_connection(has_flows, !was_greeted_);
+        unsettled.begin_connection(earlier);
+        flows_.begin_connection(!was_greeted_);
         if (flows_.holds()) {  // before any ATTACH, so that the router can restore its flows
             write(FrameKind::progress, flows_.report(now));
         }
@@ -586,10 +563,10 @@ private:
         connected_ = now;
         events_.log(6, "connected as " + address_);
         events_.connected(address_);
-        calls_.opened(address_.substr(address_.find('@') + 1), max_frame, has_jobs_);
-        topics_.opened(hello["topics"] == Value(true), max_frame, now, has_flows);
+        calls_.opened(address_.substr(address_.find('@') + 1), max_frame);
+        topics_.opened(max_frame, now);
         if (std::exchange(was_greeted_, true)) {
-            report_work(false, true, now);
+            report_work(false, now);
         }
         for (const Value& request : std::exchange(cancels_, {})) {
             if (continues) {
@@ -631,8 +608,7 @@ private:
         if (envelope.error && (to_us || refuses_answer)) {
             refused(*incoming);
         } else if (!to_us || envelope.in_reply_to.is_nil()) {
-            // With an older router, Services must check its limit for each message.
-            if (has_backlog_ && incoming->is_one_way() && !incoming->head().empty()) {
+            if (incoming->is_one_way() && !incoming->head().empty()) {
                 incoming->followers = reader_.next_followers(incoming->head(), flags);
             }
             if (place.flow != nullptr) {
@@ -724,9 +700,6 @@ private:
 
     State state_ = State::away;
     std::string address_;
-    bool has_calls_ = false;    // the router takes CANCEL
-    bool has_jobs_ = false;     // it takes WORK, and may continue the session
-    bool has_backlog_ = false;  // it takes BACKLOG, DISCARD and RENEW
     bool was_greeted_ = false;
     bool is_closing_unconfirmed_ = false;
     Time restart_ends_ = Time::max();

@@ -66,11 +66,10 @@ public:
 
     // Writes the unconfirmed messages and the last values for a new connection, and fits the kept
     // messages to its frames.
-    void restore(Bytes& output, std::size_t max_frame, bool has_numbers,
+    void restore(Bytes& output, std::size_t max_frame,
                  const std::function<void(const JetwayError&)>& report) {
         data_bytes_max_ = max_frame - std::min(max_frame, frame_reserve);
-        can_end_ = has_numbers;
-        unconfirmed_.begin_connection(output, has_numbers, data_bytes_max_ + frame_reserve / 2);
+        unconfirmed_.begin_connection(output, data_bytes_max_ + frame_reserve / 2);
         const std::deque<Batch> kept = std::exchange(batches_, {});
         for (const Last& last : values_) {
             if ((kept.empty() || last.serial < kept.front().first_serial) && !last.data.empty() &&
@@ -115,14 +114,8 @@ private:
     };
     using Values = std::list<Last>;
 
-    bool fits(std::string_view data) const {
-        return data.empty() ? can_end_ : data.size() <= data_bytes_max_;
-    }
+    bool fits(std::string_view data) const { return data.size() <= data_bytes_max_; }
     JetwayError refusal(std::string_view topic, std::string_view data) const {
-        if (data.empty()) {
-            return not_run(JetwayError(
-                "unsupported", "this router can't end a value: upgrade it to 0.6.0 or newer"));
-        }
         return not_run(JetwayError("too-large", "a message of `" + std::string(topic) + "` has " +
                                                     std::to_string(data.size()) +
                                                     " bytes, and the router takes at most " +
@@ -184,7 +177,6 @@ private:
     }
 
     std::size_t data_bytes_max_ = (std::size_t{16} << 20U) - frame_reserve;
-    bool can_end_ = true;
     std::uint64_t serial_ = 0;
     std::deque<Batch> batches_;
     UnconfirmedTopics unconfirmed_;

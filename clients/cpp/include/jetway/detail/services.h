@@ -32,11 +32,6 @@ public:
     Services(const Services&) = delete;
     Services& operator=(const Services&) = delete;
 
-    // For simulations: replaces the 8 MiB of the inbox, and those of the answers that wait.
-    void limit_buffers(std::size_t bytes) {
-        enough_bytes_ = bytes;
-        protocol_.calls().limit_answers_aside(bytes);
-    }
     Inbox& inbox() { return inbox_; }
     bool is_open() const { return step_ == Step::open; }
     bool has_given_up_jobs() const { return has_given_up_jobs_; }
@@ -49,8 +44,7 @@ public:
         if (inbox_.bytes() == 0) {
             calls_before_backlog_ = protocol_.calls().started();
         }
-        const std::size_t bytes_max = protocol_.has_backlog_limit() ? SIZE_MAX : 4 * enough_bytes_;
-        if (const auto refusal = inbox_.put(incoming, bytes_max, now)) {
+        if (const auto refusal = inbox_.put(incoming, now)) {
             const Envelope& envelope = incoming.envelope;
             Asked asked =
                 Inbox::asked(inbox_.name_for(envelope.destination), envelope, now, incoming.place);
@@ -120,14 +114,6 @@ public:
         answer(*asked, std::move(call), now);
     }
 
-    // False if the owner should stop reading, which is the only backpressure that an older router
-    // knows. While a call or an answer waits, everything is read, or else it would wait for ever.
-    bool reads() const {
-        return protocol_.has_backlog_limit() || inbox_.bytes() < enough_bytes_ ||
-               protocol_.calls().has_calls() || inbox_.has_set_aside() || !is_open() ||
-               !protocol_.is_up() || protocol_.calls().is_suspended();
-    }
-
     // A second call can only shorten the time.
     void drain(Time until) {
         if (step_ != Step::refusing) {
@@ -187,15 +173,7 @@ public:
             ((!calls.has_answers() && is_detached_) || now >= step_ends_)) {
             protocol_.end();
         }
-        if (reads() || !protocol_.is_up()) {
-            return protocol_.has_ended() ? Time::max() : std::min(step_ends_, next_notice_);
-        }
-        if (now >= next_sign_) {
-            next_sign_ = now + std::chrono::seconds(1);
-            protocol_.show_life(now);
-            flush();
-        }
-        return next_sign_;
+        return protocol_.has_ended() ? Time::max() : std::min(step_ends_, next_notice_);
     }
 
 private:
@@ -318,7 +296,6 @@ private:
     }
 
     Protocol& protocol_;
-    std::size_t enough_bytes_ = std::size_t{8} << 20U;
     Time now_{};  // of the last turn
     Inbox inbox_{
         [this](const std::string& asker) { return protocol_.calls().lacks_room_for(asker, now_); },
@@ -332,7 +309,6 @@ private:
     bool is_detached_ = false;
     bool has_given_up_jobs_ = false;
     Time next_notice_ = Time::max();  // of what a shutdown waits for
-    Time next_sign_{};                // of life, while the owner doesn't read
 };
 
 }  // namespace jetway::detail

@@ -106,18 +106,10 @@ public:
     void tick(Time now) { finish_by_ = now >= finish_by_ ? Time::max() : finish_by_; }
     Time next_tick() const { return finish_by_; }
 
-    void opened(bool is_supported, std::size_t max_frame, Time now, bool has_numbers = false) {
-        if (!is_supported) {
-            give_up(JetwayError("unsupported", "this machine's router is too old for topics"));
-            for (auto& [id, entry] : subscriptions_) {
-                entry.subscriber.fail(*unusable_);
-                entry.changed();
-            }
-            return;
-        }
+    void opened(std::size_t max_frame, Time now) {
         unusable_.reset();
         max_frame_ = max_frame;
-        publisher_.restore(control_, max_frame, has_numbers, report_);
+        publisher_.restore(control_, max_frame, report_);
         state_ = State::held;
         resume(now);
     }

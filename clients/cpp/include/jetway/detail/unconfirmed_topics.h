@@ -19,35 +19,27 @@ inline void write_pairs(Bytes& output, std::string_view verb, const Bytes& pairs
 
 class UnconfirmedTopics {
 public:
-    // `is_on` is false for a router before 0.6.0, which would publish a repeated message twice.
-    void begin_connection(Bytes& output, bool is_on, std::size_t pairs_bytes_max) {
-        is_on_ = is_on;
+    void begin_connection(Bytes& output, std::size_t pairs_bytes_max) {
         is_announced_ = false;
         for (const Kept& one : kept_) {
-            if (is_on && one.pairs.size() <= pairs_bytes_max) {
+            if (one.pairs.size() <= pairs_bytes_max) {
                 write_frame(output, FrameKind::topic, pack(Value::Array{"from", one.first, true}));
                 write_pairs(output, "publish", one.pairs, one.count);
             }
-        }
-        if (!is_on) {
-            confirm(next_);
         }
     }
 
     // Call it before each frame of messages or restored values.
     void announce(Bytes& output) {
-        if (is_on_ && !std::exchange(is_announced_, true)) {
+        if (!std::exchange(is_announced_, true)) {
             write_frame(output, FrameKind::topic, pack(Value::Array{"from", next_, false}));
         }
     }
     // It may take the memory of `pairs`.
     void keep(Bytes& pairs, std::size_t count) {
-        if (is_on_) {
-            bytes_ += pairs.size() + frame_overhead;
-            const bool is_full = pairs.size() >= pairs.capacity() / 2;
-            kept_.push_back(
-                {is_full ? std::exchange(pairs, std::move(spare_)) : pairs, next_, count});
-        }
+        bytes_ += pairs.size() + frame_overhead;
+        const bool is_full = pairs.size() >= pairs.capacity() / 2;
+        kept_.push_back({is_full ? std::exchange(pairs, std::move(spare_)) : pairs, next_, count});
         next_ += count;
         while (bytes_ > bytes_max && kept_.size() > 1) {
             forget_oldest();
@@ -84,7 +76,6 @@ private:
     Bytes spare_;
     std::size_t bytes_ = 0;
     std::uint64_t next_ = 1;
-    bool is_on_ = false;
     bool is_announced_ = false;
 };
 

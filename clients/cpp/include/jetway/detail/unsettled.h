@@ -26,17 +26,15 @@ public:
     };
     using Flushes = std::list<Flush>;
 
-    bool is_on() const { return is_on_; }
     bool empty() const { return kept_.empty(); }
     // How many envelopes the earlier connections of the session have brought.
     std::uint64_t earlier() const { return earlier_; }
     Failures& failures() { return failures_; }
 
-    void begin_connection(bool is_on, std::uint64_t earlier) {
-        if (!is_on || earlier == 0) {
+    void begin_connection(std::uint64_t earlier) {
+        if (earlier == 0) {
             fail_all("the router has restarted, and doesn't continue the session");
         }
-        is_on_ = is_on;
         earlier_ = earlier;
     }
 
@@ -242,7 +240,6 @@ private:
     std::size_t bytes_ = 0;
     std::uint64_t without_data_ = 0;  // the calls up to this number have lost theirs
     std::uint64_t earlier_ = 0;
-    bool is_on_ = false;
     Failures failures_;
     Flushes flushes_;
     std::optional<JetwayError> unheard_;  // the first failure that no flush has thrown

@@ -25,9 +25,8 @@ namespace jetway::detail {
 class Wire {
 public:
     struct Owner {
-        std::function<Time(Time now)>
-            turn;                     // called again and again, at the returned time at the latest
-        std::function<bool()> reads;  // false: let the router keep what it has for us
+        // It is called again and again, at the returned time at the latest.
+        std::function<Time(Time now)> turn;
         std::function<void()> ended;
     };
 
@@ -221,10 +220,9 @@ private:
         // deadline.
         wakes_at_ = wakes_at_ > now ? std::min(wakes_at_, next) : next;
         const Time until = wakes_at_;
-        const bool reads = is_broken_ || protocol_.has_ended() || owner_.reads();
         awaits_room_ = is_blocked_;
         const bool writes = is_connecting_ || is_blocked_;
-        const int events = (reads && !is_connecting_ ? POLLIN : 0) | (writes ? POLLOUT : 0);
+        const int events = (is_connecting_ ? 0 : POLLIN) | (writes ? POLLOUT : 0);
         std::array<pollfd, 2> both{pollfd{waker_.fd(), POLLIN, 0},
                                    pollfd{socket_.get(), static_cast<short>(events), 0}};
 
