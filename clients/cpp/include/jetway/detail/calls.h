@@ -125,6 +125,7 @@ public:
     // The connection is ready for envelopes.
     void opened(std::string machine, std::size_t max_frame) {
         envelopes_written_ = confirmed_ = 0;
+        bytes_since_ping_ = 0;
         open_ = true;
         refusal_.reset();
         machine_ = std::move(machine);
@@ -234,9 +235,17 @@ public:
                             [](const auto& one) { return one.second.call.is_message; });
     }
     Unsettled& unsettled() { return unsettled_; }
-    Unconfirmed& unconfirmed() { return unconfirmed_; }
-    const Unconfirmed& unconfirmed() const { return unconfirmed_; }
-    std::uint64_t envelopes_written() const { return envelopes_written_; }
+    // True if so much was written since the last PING that it is time for another one.
+    bool wants_confirmation() const {
+        constexpr std::uint64_t envelopes_max = 256;
+        constexpr std::size_t bytes_max = std::size_t{256} << 10U;
+        return envelopes_written_ - confirmed_ >= envelopes_max || bytes_since_ping_ >= bytes_max;
+    }
+    // Returns the number of the last envelope that the PONG will confirm.
+    std::uint64_t on_ping() {
+        bytes_since_ping_ = 0;
+        return envelopes_written_;
+    }
 
     // Calls visit(call) for each answer that is not written yet.
     template <class Visit>
@@ -604,6 +613,7 @@ private:
     void write_rest(Bytes& output, std::uint64_t id, Entry& entry) {
         output.insert(output.end(), entry.call.rest.begin(), entry.call.rest.end());
         envelopes_written_ += entry.call.envelopes();
+        bytes_since_ping_ += output.size() - entry.begins;
         entry.number = envelopes_written_;
         move(entry, Step::written);
         writing_.push_back(id);
@@ -695,7 +705,8 @@ private:
     Unsettled unsettled_;
     std::uint64_t confirmed_ = 0;
     std::uint64_t envelopes_written_ = 0;  // on this connection
-    Bytes head_;                           // of the envelope that write() packs
+    std::size_t bytes_since_ping_ = 0;
+    Bytes head_;  // of the envelope that write() packs
     bool is_suspended_ = false;
 
     bool open_ = false;

@@ -304,7 +304,7 @@ public:
             if (flows_.holds() && control_.empty()) {
                 flows_.written();
             }
-            if (pings_.empty() && calls_.unconfirmed().wants_confirmation()) {
+            if (pings_.empty() && calls_.wants_confirmation()) {
                 ping({});
             }
         }
@@ -380,7 +380,7 @@ private:
 
     // The router answers in order. So what it says about a frame comes before the PONG to the next PING.
     void ping(Ping ping) {
-        ping.confirms = calls_.envelopes_written();
+        ping.confirms = calls_.on_ping();
         pings_.push_back(std::move(ping));
         write(FrameKind::ping, {});
     }

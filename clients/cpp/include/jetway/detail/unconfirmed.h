@@ -38,13 +38,10 @@ public:
         return std::exchange(kept_, {});
     }
 
-    bool wants_confirmation() const { return kept_.size() >= batch || bytes_ >= batch_bytes; }
     // True if it has answers or one-way envelopes, whose loss nobody here would notice.
     bool has_one_way() const { return one_way_ > 0; }
 
 private:
-    static constexpr std::size_t batch = 256;
-    static constexpr std::size_t batch_bytes = std::size_t{256} << 10U;
     static constexpr std::size_t bytes_max = std::size_t{32} << 20U;
 
     void count(const Kept& kept, bool is_added) {
