@@ -35,7 +35,7 @@ class Site(unittest.TestCase):
 
     def test_every_link_leads_to_a_file_of_the_site(self):
         self.assertEqual([file for file in self.site.rglob("*") if file.is_symlink()], [])
-        for name in ("index", "SECURITY", "docs/commands", "clients/python/index", "deploy/index"):
+        for name in ("index", "SECURITY", "docs/commands", "clients/python/index", "deploy/index", "sim/index"):
             self.assertTrue((self.site / f"{name}.html").is_file(), name)
         for page in self.site.rglob("*.html"):
             for tag, link in set(re.findall(r'<(\w+)[^<>]* (?:href|src)="([^"#]+)', page.read_text())):

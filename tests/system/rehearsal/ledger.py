@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from tests.system.rehearsal.layout import CALLERS, SERVERS, SLOTS
 from tests.system.rehearsal.predictions import POWER_LOSS, TRANSIT_SECONDS, Failure, Fault, predicts
 
-# What CONTRIBUTING.md calls each kind. A request to a server with slots is a connection of its own.
+# What README.md calls each kind. A request to a server with slots is a connection of its own.
 KINDS = {"request": "request", "protected": "request", "forbidden": "request", "job": "job", "stream": "streamed call",
          "message": "message", "hairpin": "message", "staged": "message", "event": "event", "topic": "event",
          "http": "HTTP", "sql": "TCP", "training": "job with reruns", "batch": "job with reruns", "map": "map",

@@ -1,4 +1,4 @@
-"""Says whether the table in CONTRIBUTING.md predicts a failed call. No other failure is excused."""
+"""Says whether the table in README.md predicts a failed call. No other failure is excused."""
 
 import dataclasses
 import math
@@ -6,7 +6,7 @@ import pathlib
 import re
 from collections.abc import Iterator
 
-PAGE = pathlib.Path(__file__).resolve().parents[3] / "CONTRIBUTING.md"
+PAGE = pathlib.Path(__file__).resolve().with_name("README.md")
 KILL, POWER_LOSS, SILENCE, WRONG_CLOCK = "kill", "power loss", "silence", "wrong clock"
 SHORT_SILENCE_SECONDS = 10
 TRANSIT_SECONDS = 2  # A message is on its way for this long, and routers take as long to avoid a silent machine.
@@ -63,7 +63,7 @@ def circumstances(call: Failure, fault: Fault) -> Iterator[str]:
 
 
 def read_table() -> list[list[set[str]]]:
-    section = PAGE.read_text().split("\n### Failures that the soak test accepts\n")[1].partition("\n#")[0]
+    section = PAGE.read_text().split("\n## Failures that the soak test accepts\n")[1].partition("\n#")[0]
     return [[set(cell.strip().split(", ")) for cell in row.replace("`", "").split("|")]
             for row in re.findall(r"^\|(.*)\|$", section, re.MULTILINE)[2:]]
 

@@ -37,7 +37,7 @@ def note_run(envelope, call, **more):
 
 
 def code_of(error: Exception) -> str:
-    """The error in the words of CONTRIBUTING.md."""
+    """The error in the words of README.md."""
     if isinstance(error, (JetwayError, urllib.error.HTTPError)):
         return str(error.code)
     patterns = {"reset": "reset by peer|closed (the )?connection|Broken pipe", "refusal": "Connection refused",

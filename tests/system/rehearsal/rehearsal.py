@@ -1,7 +1,7 @@
 """Rehearses production: an installed mesh carries every kind of call, while it is maintained and while parts fail.
 
 It begins with the last release, upgrades each machine and program, and ends with the issuer's loss for good. It fails
-if a call fails that CONTRIBUTING.md doesn't predict, if a call is unaccounted for, if a message vanishes while its
+if a call fails that README.md doesn't predict, if a call is unaccounted for, if a message vanishes while its
 sender lives, or if a router crashes or its needs keep growing.
 """
 

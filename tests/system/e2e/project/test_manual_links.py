@@ -5,8 +5,8 @@ import unittest
 
 from tests.fixtures.harness import ROOT
 
-PAGES = [page for pattern in ("*.md", "docs/*.md", "clients/*/README.md", "deploy/**/README.md")
-         for page in sorted(ROOT.glob(pattern))]
+PATTERNS = ("*.md", "docs/*.md", "clients/*/README.md", "deploy/**/README.md", "sim/README.md", "tests/*/*/README.md")
+PAGES = [page for pattern in PATTERNS for page in sorted(ROOT.glob(pattern))]
 
 
 def prose_of(page):
