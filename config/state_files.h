@@ -1,4 +1,4 @@
-// The formats of a router's files in `state`: JSON with a format number (docs/upgrading.md).
+// The formats of a router's files in `state`: JSON with a format number (CONTRIBUTING.md, "Stored data").
 // Errors say what is wrong, and have the code `damaged`. The functions salvage_… return the records
 // that a damaged file still has.
 #pragma once

@@ -418,12 +418,12 @@ void remove_extension_keys(YamlNode& map) {
     if (map.kind != YamlNode::Kind::map) {
         return;
     }
-    auto keys = std::exchange(map.keys, {});
-    auto items = std::exchange(map.items, {});
+    const auto keys = std::exchange(map.keys, {});
+    const auto items = std::exchange(map.items, {});
     for (std::size_t i = 0; i < keys.size(); ++i) {
         if (!keys[i].text.starts_with("x-")) {
-            map.keys.push_back(std::move(keys[i]));
-            map.items.push_back(std::move(items[i]));
+            map.keys.push_back(keys[i]);
+            map.items.push_back(items[i]);
         }
     }
 }

@@ -234,7 +234,7 @@ def javascript_page() -> Iterator[str]:
 
 def cpp_page() -> Iterator[str]:
     yield from client_introduction("C++", "cpp")
-    yield "Include `<jetway/jetway.h>`, which grows with each release. All names are in the namespace `jetway`."
+    yield "Include `<jetway/jetway.h>`. All names are in the namespace `jetway`."
     folder = ROOT / "clients/cpp/include/jetway"
     for header in sorted(folder.glob("*.h"), key=lambda path: (path.stem != "client", path.stem)):
         public = re.sub(r"^namespace detail \{.*?// namespace detail", "", read(header), flags=re.M | re.S)

@@ -204,8 +204,7 @@ int publish_from_service(const PublishOptions& options) {
         service.client().answer(job, result ? base::Result(base::ByteView()) : result.error());
         if (!result) {
             failure = fail("publish " + options.topic, result.error());
-            if ((failure == exit_not_permitted || result.error().code == "unsupported") &&
-                !service.is_stopping()) {
+            if (failure == exit_not_permitted && !service.is_stopping()) {
                 service.stop();
             }
         }

@@ -4,7 +4,7 @@
 //   from a confined member   awaits_outcome(), awaits_answer()    else it is refused
 //   an answer of a service   on_answer(), take_answer()           or on_forbidden_answer()
 //   from a router, to here   admit_tagged(), and for an answer:
-//                            overrules(), on_untagged_answer(), on_answer()
+//                            on_untagged_answer(), on_answer()
 //   its machine is chosen    take_request()
 //   it waits in a queue      on_carried(), at each beat
 //   it is for this router    take_notice(), take_request_notice(), drop_waiting()
@@ -73,8 +73,6 @@ public:
                             base::Instant) {
         return false;
     }
-    // True for the error of an older relay about a job that will be sent again.
-    virtual bool overrules(const envelope::EnvelopeView&) { return false; }
 
     // --- These tell the farm what has happened.
 

@@ -357,9 +357,6 @@ void Forwarder::deliver_tagged(Transit& transit, base::Instant now) {
 // Handles an envelope that is bound to this machine.
 void Forwarder::deliver_here(Transit& transit, base::Instant now) {
     if (!transit.view.in_reply_to.empty()) {
-        if (calls_.farm().overrules(transit.view)) {
-            return refuser_.drop(Refusal::link_lost);
-        }
         if (const auto body = copies_.empty() ? nullptr : copies_.corrected(transit.view, now)) {
             Transit corrected = transit;
             corrected.set_body(body);

@@ -110,21 +110,6 @@ bool JobKeeper::on_notes(const Transit& notice, base::Instant now) {
     return has_taken_all;
 }
 
-bool JobKeeper::overrules(const envelope::EnvelopeView& answer) {
-    if (answer.error.empty() || answer.in_reply_to.empty() ||
-        !answer.source.starts_with("router@")) {
-        return false;
-    }
-    const JobId job = owned_.find_running({answer.destination, answer.in_reply_to});
-    const std::string code = job != 0 ? envelope::read_error(answer.error).code : "";
-    if (code != refusal_code(Refusal::link_lost) && code != refusal_code(Refusal::no_route) &&
-        code != refusal_code(Refusal::overloaded)) {
-        return false;
-    }
-    owned_.on_bounced(owned_.jobs().at(job).attempt);
-    return true;
-}
-
 void JobKeeper::on_untagged_answer(const Transit& answer, base::Instant now) {
     const JobId id = owned_.jobs().empty()
                          ? 0

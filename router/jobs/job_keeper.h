@@ -61,8 +61,6 @@ public:
         GrantNumber grant = 0;
     };
     std::vector<Announced> take_announced() { return std::exchange(announced_, {}); }
-    // True for the error of an older relay about a job that its owner will send again.
-    bool overrules(const envelope::EnvelopeView& answer);
     // A worker's router sends an answer without a tag if it is very large, or if that router has lost
     // the ticket. This ends the request, so that it gets no second outcome.
     void on_untagged_answer(const Transit& answer, base::Instant now);

@@ -72,9 +72,6 @@ public:
                     base::Instant now) override {
         return jobs().take_error(transit, to, error, now);
     }
-    bool overrules(const envelope::EnvelopeView& answer) override {
-        return jobs().overrules(answer);
-    }
 
     void on_answer(Transit& answer, base::Instant now) override { pools_.note_answer(answer, now); }
     void on_untagged_answer(const Transit& answer, base::Instant now) override {

@@ -25,7 +25,7 @@ Duration timeout_of(base::Duration duration) {
 
 base::Error error_from(const JetwayError& error) {
     return {error.code, error.message + (error.at.empty() ? "" : " (at " + error.at + ")"),
-            base::Cause::of(error.cause)};
+            base::Cause::of(error.cause, error.at)};
 }
 
 base::Result<EnvelopeView> view_of(const detail::Incoming& incoming) {
@@ -468,8 +468,7 @@ void Client::answer(std::uint64_t job, const base::Result<base::ByteView>& data,
         core_->services.answer(job, std::move(call), core_->now());
     } else {
         const JetwayError error = detail::from_handler(
-            JetwayError(data.error().code, data.error().detail),
-            data.error().cause.code == base::cause::given_up ? base::cause::given_up : "");
+            JetwayError(data.error().code, data.error().detail), data.error().cause.code);
         detail::pack_fields(call, {}, &error, {});
         core_->services.answer(job, std::move(call), core_->now(), &error);
     }

@@ -66,8 +66,7 @@ public:
         switch (input.below(12)) {
             case 0:
                 gossip_.on_link_up(link, std::string(names[link]),
-                                   static_cast<std::uint16_t>(1 + input.below(3)), now_,
-                                   {.catalog_patches = link % 2 == 1});
+                                   static_cast<std::uint16_t>(1 + input.below(3)), now_);
                 told = {.routes = {}, .catalogs = {}, .up = true, .begun = false};
                 break;
             case 1:

@@ -66,6 +66,7 @@ void Net::connect_as_neighbour(std::size_t index, const std::string& machine) {
     envelope::Hello hello;
     hello.protocol = {envelope::protocol_version};
     hello.role = envelope::Role::router;
+    hello.release = JETWAY_VERSION;
     hello.machine_id = machine;
     hello.incarnation = 1;
     base::Bytes body;

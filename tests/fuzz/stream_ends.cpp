@@ -54,9 +54,9 @@ public:
             envelope::Hello hello;
             hello.protocol = {envelope::protocol_version};
             hello.role = envelope::Role::router;
+            hello.release = JETWAY_VERSION;
             hello.machine_id = way == of_good ? "good" : "evil";
             hello.incarnation = 1;
-            hello.streams = true;
             base::Bytes body;
             envelope::append_hello(body, hello);
             give(way, envelope::Kind::hello, body);

@@ -205,9 +205,9 @@ private:
         hello.topics = !is_router;
         if (is_router) {
             hello.role = envelope::Role::router;
+            hello.release = JETWAY_VERSION;
             hello.machine_id = party.name;
             hello.incarnation = 1;
-            hello.streams = true;
         }
         base::Bytes body;
         envelope::append_hello(body, hello);
@@ -222,7 +222,7 @@ private:
         envelope::Catalog& catalog = news.catalogs.emplace_back();
         news.machine_id = catalog.machine_id = party.name;
         news.incarnation = catalog.incarnation = 1;
-        news.full = catalog.takes_feeds = true;
+        news.full = true;
         news.routes = {{party.name, 1, 0, 0}};
         catalog.revision = ++revision_;
         if (publishes) {

@@ -93,7 +93,7 @@ def lies(victims):
     """Announcements of a neighbour that claims to know the newest catalog of the victims."""
     for number in itertools.count(1):
         routes = [["x", number, 0, 0], *([victim, number, 1, 1] for victim in victims)]
-        catalogs = [{"machineId": victim, "incarnation": FAR_AHEAD, "revision": number, "services": []} for victim in victims]
+        catalogs = [{"machineId": victim, "incarnation": FAR_AHEAD, "revision": number, "release": "0.7.0", "services": []} for victim in victims]
         digest = sum(int.from_bytes(hashlib.sha256(msgpack.packb(entry)).digest()[:8], "big") for entry in
                      [*routes, *([one["machineId"], one["incarnation"], one["revision"]] for one in catalogs)]) % 2 ** 64
         yield frame(ANNOUNCE, msgpack.packb({"machineId": "x", "incarnation": 1, "full": True, "digest": struct.pack(">Q", digest),
@@ -114,7 +114,7 @@ def second_client(path):
 
 
 def neighbour(where):
-    router = hello(role="router", machineId="x", incarnation=1)
+    router = hello(role="router", machineId="x", incarnation=1, release="0.7.0")
     asked = (piece for piece in requests("router@a"))
     attack([Flood(where, router, (piece for pair in zip(lies("bc"), asked) for piece in pair))])
 

@@ -184,7 +184,7 @@ class Forged(Mesh):
                     self.heard[catalog["machineId"]] = catalog
 
     def forge(self, incarnation, revision=1, services=()):
-        catalog = {"machineId": "b", "incarnation": incarnation, "revision": revision, "services": services}
+        catalog = {"machineId": "b", "incarnation": incarnation, "revision": revision, "release": "0.7.0", "services": services}
         self.liar.write(hostile.frame(plain.ANNOUNCE, msgpack.packb({
             "machineId": "liar", "incarnation": 1, "digest": bytes(8),
             "routes": [["liar", 1, 0, 0], ["b", 1, 9, 9]], "catalogs": [catalog]})))

@@ -213,10 +213,10 @@ machines:
                 name = f"big-{machine}"
                 services = [{"name": f"service-{machine}-{n}", "instance": n + 1, "health": "up"} for n in range(10_000)]
                 peer.sendall(frame(HELLO, msgpack.packb(
-                    {"protocol": [1], "role": "router", "machineId": name, "incarnation": 1})))
+                    {"protocol": [1], "role": "router", "machineId": name, "incarnation": 1, "release": "0.7.0"})))
                 peer.sendall(frame(ANNOUNCE, msgpack.packb(
                     {"machineId": name, "incarnation": 1, "full": True, "digest": bytes(8), "routes": [[name, 1, 0, 0]],
-                     "catalogs": [{"machineId": name, "incarnation": 1, "revision": 1, "services": services}]})))
+                     "catalogs": [{"machineId": name, "incarnation": 1, "revision": 1, "release": "0.7.0", "services": services}]})))
             until(lambda: self.a.ask("status")["services"] > 45_000, 60, "the services")
             most = self.a.resident()
         # The router drops its old route table when the next request needs one.

@@ -1,8 +1,4 @@
-"""Today's routers in one mesh with those of earlier releases.
-
-A release is built from git, which takes minutes. So these tests run only in the parts `mixed-mesh` and
-`older-releases`, or if the environment names its program: see tests/fixtures/releases.py.
-"""
+"""Today's routers in one mesh with those of the last release."""
 
 import json
 import os
@@ -10,19 +6,17 @@ import signal
 import socket
 import subprocess
 import sys
-import unittest
 import unittest.mock
 
-from tests.system.e2e.services.test_checks import Web
 from tests.fixtures import harness
 from tests.fixtures import releases
 from tests.fixtures.harness import SLOW, TestCase, free_addresses, until
 from tests.fixtures.meshes.joined_mesh import JoinedMesh
 from tests.fixtures.programs.tcp_service import Service, echo, read_all, reset
+from tests.fixtures.releases import WithRelease
 
 MACHINES = ["old-1", "new-1", "old-2", "new-2"]
 DIRECTIONS = [("old", "new"), ("new", "old")]
-POOL_WITH_OPTIONS = "services: [{name: work, policy: pool, wait: 10m, lost_after: 2m, reruns: 2}]"
 RULES = """\
 access:
   for-old: {call: [old], offer: [new]}
@@ -30,17 +24,8 @@ access:
 """
 
 
-class WithRelease:
-    release = None
-
-    @classmethod
-    def setUpClass(cls):
-        releases.skip_unless_wanted(cls.release)
-        cls.released = releases.program(cls.release)
-
-
-class Line(WithRelease):
-    """The tests for every release, with a file that is written by hand."""
+class Line(WithRelease, TestCase):
+    """A mesh with a file that is written by hand."""
 
     def setUp(self):
         super().setUp()
@@ -139,72 +124,6 @@ class Line(WithRelease):
         routers[2].kill()
         routers[0], routers[2] = self.start("old-1", upgraded=True), self.start("old-2")
         self.assert_whole(routers)
-
-
-class With178577a(Line, TestCase):
-    release = "178577a"
-
-    def test_new_calls_cross_an_old_relay_and_old_ends_refuse_them_clearly(self):
-        old, new, _, far = self.line()
-        for name, program, router in (("fresh", harness.BINARY, far), ("stale", self.released, far),
-                                      ("behind", harness.BINARY, old)):
-            self.world.process(name, program, "serve", name, "--exec", "cat", "--socket", router.socket)
-            until(lambda name=name: new.ask("lookup", service=name)["instances"])
-        for name in ("fresh", "behind"):
-            self.assertEqual(harness.run_jetway("policy", name, "pool", socket=new.socket).returncode, 0)
-        for router, arguments, expected in (
-            (new, ["--stream", "fresh"], "streamed"),
-            (new, ["--stream", "stale"], "unsupported: the client library of this service is too old"),
-            (new, ["--stream", "behind@old-1"], "unsupported: the router of old-1 is too old"),
-            (new, ["behind@**"], "unsupported: the router of old-1 is too old"),
-            (new, ["behind"], "unsupported: the routers of its workers are too old"),
-            (old, ["--stream", "fresh"], "unsupported: this machine's router is too old"),
-            (old, ["fresh@**"], "bad-envelope"),
-            (old, ["fresh"], "streamed"),
-        ):
-            done = harness.run_jetway("request", *arguments, "streamed", socket=router.socket)
-            self.assertIn(expected, done.stderr or done.stdout, arguments)
-            self.assertEqual(done.returncode == 0, expected == "streamed")
-
-    def test_a_tunnel_crosses_an_old_relay_and_an_old_end_gets_nothing(self):
-        routers = self.line()
-        self.file.write_text(self.file.read_text() + "access: {'work-*': {}}\n")
-        for router in routers[1::2]:
-            router.signal(signal.SIGHUP)
-            until(lambda router=router: router.ask("status")["access"])
-        client = routers[1].client()
-        self.assertEqual(client.request("work-new-2", "secret").data, "secret")
-        with self.refuses("forbidden") as caught:
-            client.request("work-old-2", "secret")
-        self.assertIn("too old", caught.exception.message)
-
-    def test_doctor_names_who_lacks_a_revocation(self):
-        routers = self.line()
-        harness.run_jetway(
-            "revoke", "gone", "--force", "--certs", self.world.folder / "certs", socket=routers[1].socket
-        )
-        self.assertIn("new-2, old-1, old-2: it lacks 1 revocation",
-                      harness.run_jetway("doctor", socket=routers[1].socket).stdout)
-
-
-class With4a35586(Line, TestCase):
-    release = "4a35586"
-
-
-class WithEf14ef45(Line, TestCase):
-    release = "ef14ef45"
-
-
-class WithFaf240de(Line, TestCase):
-    release = "faf240de"
-
-
-class WithCf4f0be4(Line, TestCase):
-    release = "cf4f0be4"
-
-
-class With9d716e69(Line, TestCase):
-    release = "9d716e69"
 
 
 class Joined(WithRelease):
@@ -311,6 +230,16 @@ class Joined(WithRelease):
             client = self.routers[caller].client(timeout=20)
             self.assertEqual(until(lambda client=client, at=worker: client.request(f"work@{at}").data, 30), worker)
 
+    def test_both_releases_read_each_others_options_of_a_policy(self):
+        self.world.serve(self.routers["new"], "work")
+        for setter, policy in (("old", "random outage_timeout=15m wait=1m"),
+                               ("new", "random outage_timeout=20m wait=2m"),
+                               ("old", "pool outage_timeout=15m wait=1m reruns=2 spread=nearest queries=direct"),
+                               ("new", "pool outage_timeout=20m wait=2m reruns=3 spread=nearest queries=direct")):
+            self.await_service(setter, "work")
+            self.succeeds(self.jetway(setter, "policy", "work", *policy.split()))
+            until(lambda policy=policy: self.policies() == {policy}, 30, policy)
+
     def test_policies_cross_and_outlive_the_upgrade(self):
         self.routers["old"].ask("register", service="work", address=f"tcp://127.0.0.1:{self.service.port}")
         for setter, policy in (("new", "random"), ("hub", "weighted"), ("old", "least-conn")):
@@ -328,11 +257,7 @@ class Joined(WithRelease):
         old.ask("policy", service="work", policy="random")
         cleared = harness.run_jetway("decisions", "work", "--clear", "--only-policy", socket=old.socket)
         kinds = [row["kind"] for row in old.ask("decisions")["decisions"]]
-        if self.release == "4a35586":
-            self.assertEqual((cleared.returncode, kinds), (1, ["policy", "registration"]))
-            self.assertIn("nothing was cleared", cleared.stderr)
-        else:
-            self.assertEqual((cleared.returncode, kinds), (0, ["registration"]))
+        self.assertEqual((cleared.returncode, kinds), (0, ["registration"]))
 
     def test_clearing_a_revoked_machines_policy_never_removes_a_registration(self):
         old = self.routers["old"]
@@ -363,40 +288,10 @@ class Joined(WithRelease):
             token = self.invite("late")
         self.stop("hub")
         self.old ^= {"hub"}
-        self._mesh.remove_wait()  # as docs/upgrading.md says for a downgrade
         self.start("hub")
         self.succeeds(self.join("late", token))
         self.start("late")
         self.await_settled(30)
-
-
-class Joined4a35586(Joined):
-    release = "4a35586"
-
-    def test_the_mesh_is_upgraded_machine_by_machine_and_takes_an_apply(self):
-        rule = self.world.write("mesh.yml", "access: {db: {call: [new]}}\n")
-        if self.is_hub_old:
-            self.upgrade("hub")
-            self.await_settled(30)
-        done = self.jetway("hub", "apply", rule, "--file", self.file("hub"))
-        self.assertEqual(done.returncode, 7, done.stderr)
-        self.assertIn("too old to obey", done.stderr)
-        self.assertIn("Too old, and will get it after an upgrade: old\n", done.stdout)
-        self.assertIn("old: it doesn't have mesh.yml with serial 1", self.jetway("hub", "doctor").stdout)
-        self.upgrade("old")
-        self.await_settled(30)
-        self.assertIn("Serial 1 is in force at 3 of 3",
-                      self.succeeds(self.jetway("hub", "apply", rule, "--file", self.file("hub"))))
-        self.world.serve(self.routers["old"], "db")
-        for caller in ("new", "hub"):
-            self.await_service(caller, "db")
-        self.assertEqual(self.routers["new"].client(timeout=20).request("db", "hello").data, "hello")
-        with self.refuses("forbidden"):
-            self.routers["hub"].client(timeout=20).request("db", "hello")
-
-
-class JoinedWithApply(Joined):
-    """The tests for 0.2.0 and later releases."""
 
     def apply(self, *arguments):
         return self.jetway("hub", "apply", *arguments, "--file", self.file("hub"))
@@ -447,130 +342,9 @@ class JoinedWithApply(Joined):
         self.assertNotIn("damaged", self.routers["old"].text())
 
 
-class JoinedEf14ef45(JoinedWithApply):
-    release = "ef14ef45"
-
-    def test_an_old_router_obeys_the_rest_of_a_policy_with_outage_timeout_and_keeps_it_for_its_upgrade(self):
-        self.world.serve(self.routers["new"], "work")
-        for machine in self.routers:
-            self.await_service(machine, "work")
-        self.routers["new"].ask("policy", service="work", policy="random split=v1:1 outage_timeout=15m")
-        until(lambda: self.policies() == {"random split=v1:1", "random split=v1:1 outage_timeout=15m"})
-        self.upgrade("old")
-        self.assertIn("random split=v1:1 outage_timeout=15m", self.jetway("old", "decisions").stdout)
-
-    def test_an_old_router_obeys_the_rest_of_a_shared_policy_with_outage_timeout(self):
-        self.upgrade("hub")
-        self.await_settled(30)
-        self.world.serve(self.routers["new"], "work")
-        for machine in self.routers:
-            self.await_service(machine, "work")
-        file = self.world.write("mesh.yml", "services: [{name: work, policy: random, outage_timeout: 15m}]")
-        applied = self.apply(file)
-        self.assertIn("outage_timeout", applied.stdout + applied.stderr)
-        self.assertEqual(applied.returncode, 7)
-        until(lambda: self.policies() == {"random", "random outage_timeout=15m"})
-
-    def assert_pool_with_options(self):
-        worker = self.routers["new"].client("work")
-        for machine in self.routers:
-            self.await_service(machine, "work")
-        until(lambda: self.policies() == {"pool", "pool wait=10m lost_after=2m reruns=2"})
-        old = ", ".join(sorted(self.old))
-        self.assertRegex(self.succeeds(self.jetway("new", "policy", "work")), f"too old for `wait`.*: {old}\n")
-        self.routers["old"].client().send("work", "job", id=7)
-        worker.receive()
-        listed = self.jetway("new", "pools", "--jobs", "--json")
-        self.assertEqual([(job["id"], job["state"]) for job in json.loads(listed.stdout)["jobs"]], [(7, "running")])
-        self.assertIn(f"too old to list their jobs: {old}\n", listed.stderr)
-        self.assertIn("work", self.succeeds(self.jetway("old", "pools")))
-
-    def test_an_old_router_keeps_a_pool_with_options_from_a_command(self):
-        done = self.jetway("new", "policy", "work", "pool", "wait=10m", "lost_after=2m", "reruns=2")
-        self.assertIn("too old", self.succeeds(done))
-        self.assert_pool_with_options()
-
-    def test_an_old_router_keeps_a_pool_with_options_from_a_catalog(self):
-        self.stop("new")
-        text = self.file("new").read_text()
-        self.file("new").write_text(text.replace('"*":', f'"*":\n    {POOL_WITH_OPTIONS}'))
-        self.start("new")
-        self.assert_pool_with_options()
-
-    def test_an_old_router_keeps_a_pool_with_options_from_the_shared_file(self):
-        self.upgrade("hub")
-        self.await_settled(30)
-        applied = self.apply(self.world.write("mesh.yml", POOL_WITH_OPTIONS))
-        self.assertRegex(applied.stdout, r"\bold\b.*wait")
-        self.assertEqual(applied.returncode, 7)
-        self.assert_pool_with_options()
-
-    def test_an_old_router_uses_a_standby_only_after_its_promotion(self):
-        web = self.enterContext(Web())
-        web.statuses["/primary"] = 503
-        self.routers["new"].ask("register", service="for-old", address=f"tcp://127.0.0.1:{web.server_port}",
-                                check="http=/primary standby=503 interval=100ms")
-        until(lambda: "it is a standby" in self.jetway("old", "services").stdout)
-        self.assertIn("no-instance", self.jetway("old", "connect", "for-old").stderr)
-        web.statuses["/primary"] = 200
-        self.await_service("old", "for-old")
-
-    def test_a_large_file_needs_force_and_reaches_the_old_router_after_its_upgrade(self):
-        self.upgrade("hub")
-        self.await_settled(30)
-        rules = self.world.write("mesh.yml", "access: {db: {call: [new]}}\n" + "# padding\n" * 10_000)
-        refused = self.apply(rules)
-        self.assertEqual(refused.returncode, 3, refused.stderr)
-        self.assertIn("These are too old: old", refused.stderr)
-        self.assertIn("Too old, and will get it after an upgrade: old\n", self.apply(rules, "--force").stdout)
-        self.upgrade("old")
-        until(lambda: self.jetway("old", "config", "--yaml").stdout == rules.read_text(), 30, "the file")
-
-    def test_a_rule_with_a_role_needs_force_while_a_member_is_old(self):
-        self.upgrade("hub")
-        self.await_settled(30)
-        rules = self.world.write("mesh.yml", "access: {db: {call: ['role:ci']}}\n")
-        refused = self.apply(rules)
-        self.assertEqual(refused.returncode, 3, refused.stderr)
-        self.assertIn("These are too old: old", refused.stderr)
-        self.assertIn("Not applied at old: it refuses all calls", self.apply(rules, "--force").stdout)
-
-
-class Joined4a35586AtAnOldIssuer(Joined4a35586, JoinedMesh):
+class AtAnOldIssuer(Joined, JoinedMesh):
     is_hub_old = True
 
 
-class Joined4a35586AtANewIssuer(Joined4a35586, JoinedMesh):
+class AtANewIssuer(Joined, JoinedMesh):
     is_hub_old = False
-
-
-class JoinedEf14ef45AtAnOldIssuer(JoinedEf14ef45, JoinedMesh):
-    is_hub_old = True
-
-
-class JoinedEf14ef45AtANewIssuer(JoinedEf14ef45, JoinedMesh):
-    is_hub_old = False
-
-
-class JoinedFaf240deAtAnOldIssuer(JoinedWithApply, JoinedMesh):
-    release, is_hub_old = "faf240de", True
-
-
-class JoinedFaf240deAtANewIssuer(JoinedWithApply, JoinedMesh):
-    release, is_hub_old = "faf240de", False
-
-
-class JoinedCf4f0be4AtAnOldIssuer(JoinedWithApply, JoinedMesh):
-    release, is_hub_old = "cf4f0be4", True
-
-
-class JoinedCf4f0be4AtANewIssuer(JoinedWithApply, JoinedMesh):
-    release, is_hub_old = "cf4f0be4", False
-
-
-class Joined9d716e69AtAnOldIssuer(JoinedWithApply, JoinedMesh):
-    release, is_hub_old = "9d716e69", True
-
-
-class Joined9d716e69AtANewIssuer(JoinedWithApply, JoinedMesh):
-    release, is_hub_old = "9d716e69", False

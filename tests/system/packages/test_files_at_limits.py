@@ -1,10 +1,8 @@
 """A release stores files at the edge of its own limits, and today's router opens them with the same meaning."""
 
-import unittest.mock
-
-from tests.system.compat.test_mixed_mesh import WithRelease
 from tests.fixtures import harness
 from tests.fixtures.meshes.issuer_mesh import IssuerMesh
+from tests.fixtures.releases import WithRelease
 
 MERGED = "x-all: &all {'db-*': {}}\naccess: {<<: *all, '*-prod': {call: [other]}}\n"
 
@@ -18,9 +16,6 @@ def rules(machines, services, name="m"):
 
 class AtLimits(WithRelease):
     text_bytes_max: int
-
-    def as_release(self):
-        return unittest.mock.patch.object(harness, "BINARY", self.released)
 
     def apply_text(self, text):
         return harness.run_jetway("apply", self.world.write("mesh.yml", text), "--file", self.file("hub"),
@@ -88,10 +83,6 @@ class WithUnmarkedFiles(AtLimits):
         self.assertNotIn("0.2.0", self.at("hub", "doctor").stdout)
         self.assertEqual(self.restart().ask("status")["warnings"], [])
         self.assertEqual(self.succeeds(self.at("hub", "config", "--yaml")), MERGED)
-        signed = self.meaning()[1]
-        with self.as_release():  # it can still read the signed copy
-            self.restart()
-        self.assertEqual(self.meaning()[1], signed)
 
 
 class OfEf14ef45(WithUnmarkedFiles, IssuerMesh):
@@ -123,3 +114,7 @@ class OfCf4f0be4(AtLimits, IssuerMesh):
 
 class Of9d716e69(OfCf4f0be4):
     release = "9d716e69"
+
+
+class Of1990577b(OfCf4f0be4):
+    release = "1990577b"

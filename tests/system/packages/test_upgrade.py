@@ -14,7 +14,7 @@ def members(system):
 
 
 class Upgrade(unittest.TestCase):
-    release = "9d716e69"
+    release = releases.LAST
 
     def test_a_joined_mesh_keeps_its_files_revocations_and_decisions(self):
         new = router_package(jetway_packages())
@@ -58,11 +58,16 @@ class Upgrade(unittest.TestCase):
             self.assertEqual((status["version"], status["revocations"]), (new.name.split("_")[1], 1))
             self.assertEqual(kept(system), before[systems.index(system)])
             other.shell("systemctl start jetway")
-            until(lambda: members(hub) == whole, 30, "the mesh after an upgrade", every=0.1)
+            if system is laptop or self.release == releases.LAST:  # an older router is refused
+                until(lambda: members(hub) == whole, 30, "the mesh after an upgrade", every=0.1)
         self.assertEqual(laptop.shell("jetway request echo@hub hello"), "hello")
         laptop.shell("systemd-run --unit stolen jetway run /root/stolen/d.yml --socket /root/stolen.sock")
         until(lambda: "is revoked" in laptop.shell("journalctl --unit stolen"), 30, "a refusal", every=0.1)
         laptop.shell(f"jetway join {later} --file /root/later/d.yml --listen 127.0.0.1:9003")
+
+
+class UpgradeFrom9d716e69(Upgrade):
+    release = "9d716e69"
 
 
 class UpgradeFromCf4f0be4(Upgrade):

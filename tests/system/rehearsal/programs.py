@@ -27,7 +27,6 @@ SINK = "sink@shop" if MACHINE == "app" else "sink@app"
 TIMEOUT = 40
 FARM_TIMEOUT = 280  # outlasts several faults in a row
 FLUSH_TIMEOUT = 120
-NAMES_FAILED_MESSAGES = hasattr(JetwayError, "envelopes")  # the library of 0.5.0 doesn't
 PART = bytes(range(256)) * 256
 BURST, BURST_PAUSE, STAGE_SECONDS = 50, 15, 0.1  # of slow hairpins
 
@@ -52,7 +51,7 @@ def fields_of(error: Exception) -> dict[str, object]:
 
 def note_report(error: JetwayError) -> None:
     """A hairpin has its name as its id, and a message as its data."""
-    calls = [envelope.id or envelope.data for envelope in error.envelopes] if NAMES_FAILED_MESSAGES else []
+    calls = [envelope.id or envelope.data for envelope in error.envelopes]
     for call in calls or [None]:
         note("report", call or "", **fields_of(error))
 
@@ -169,10 +168,9 @@ class Caller:
     def keep_sending(self, **pauses: float) -> None:
         """The same for messages and hairpins. The program then lives on until it has been told of each one."""
         self.keep_calling(**pauses)
-        if NAMES_FAILED_MESSAGES:
-            with contextlib.suppress(JetwayError):  # on_error has noted it, or the ledger misses the message
-                self.client.flush(FLUSH_TIMEOUT, handled=True)
-            self.client.close()
+        with contextlib.suppress(JetwayError):  # on_error has noted it, or the ledger misses the message
+            self.client.flush(FLUSH_TIMEOUT, handled=True)
+        self.client.close()
 
     def request(self, call):
         expect(self.client.request("open", call).data, 2 * call)

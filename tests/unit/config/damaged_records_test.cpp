@@ -46,18 +46,12 @@ TEST_SUITE("config.damaged_records") {
         CHECK(read->members.size() == 1);
     }
 
-    TEST_CASE("a long proof is hidden from 0.2.0, and is read where 0.2.0 has stored it") {
+    TEST_CASE("a long proof is read under each key that a release has stored it with") {
         const services::Decisions decisions{.policies = {policy_with_proof("db", 8'193)}};
-        base::Bytes body;
-        envelope::append_records(body, {.policies = decisions.policies});
-        base::Bytes one_empty_proof;
-        envelope::Packer(one_empty_proof).text("proofs").array(1).binary({});
-        CHECK(base::as_text(body).find(base::as_text(one_empty_proof)) != std::string::npos);
-
         const std::string text = decisions_text(decisions);
-        CHECK(text.find("\"proof\"") == std::string::npos);
         CHECK(*parse_decisions(text) == decisions);
-        CHECK(*parse_decisions(with_text_replaced(text, "longProof", "proof")) == decisions);
+        CHECK(*parse_decisions(with_text_replaced(text, "\"proof\"", "\"longProof\"")) ==
+              decisions);
     }
 
     TEST_CASE("a damaged row costs no other decision") {

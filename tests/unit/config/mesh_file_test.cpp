@@ -144,7 +144,7 @@ TEST_SUITE("config.mesh_file") {
         }
     }
 
-    TEST_CASE("outage_timeout is shared only as a key, which older routers can skip") {
+    TEST_CASE("outage_timeout is shared only as a key") {
         CHECK(parse_mesh_file("services: [{name: ssh, outage_timeout: 15m}]")
                   .file.policies.at("ssh")
                   .text() == "nearest outage_timeout=15m");

@@ -278,19 +278,21 @@ TEST_SUITE("envelope.announce") {
         CHECK_FALSE(is_announce(catalog("policyRevision", hex("a1 31"))));
     }
 
-    TEST_CASE("9P servers of older routers are read, too") {
-        const auto address_of = [](std::string_view ninep) {
+    TEST_CASE("a catalog names its release, or has the mark of 0.6.0, or is too old") {
+        const auto release_with = [](std::string_view flag) {
             base::Bytes raw;
-            Packer packer(raw);
-            packer.map(2).text("machineId").text("a").text("services").array(1).map(2);
-            packer.text("name").text("web").text("ninep").text(ninep);
-            return read_announce(announce_with("catalogs", list_of(raw)))
-                ->catalogs[0]
-                .services.begin()
-                ->address;
+            Packer(raw).map(2).text("machineId").text("a").text(flag).boolean(true);
+            return read_catalog(raw)->release;
         };
-        CHECK(address_of("10.0.0.2:564/srv") == "9p://10.0.0.2:564/srv");
-        CHECK(address_of("unix:///run/w!/srv") == "9p+unix:///run/w!/srv");
+        CHECK(release_with("flows") == "0.6.0");
+        CHECK(release_with("hidesKeys").empty());
+        for (const char* release : {"1.2.3", ""}) {
+            Catalog catalog;
+            catalog.machine_id = "a";
+            catalog.release = release;
+            catalog.pack();
+            CHECK(read_catalog(catalog.bytes())->release == release);
+        }
     }
 
     TEST_CASE("a catalog's services are checked") {

@@ -45,7 +45,7 @@ Hello router_hello() {
     hello.session = base::Bytes(16, 0xab);
     hello.received = 77;
     hello.max_frame = 16U << 20U;
-    hello.streams = true;
+    hello.release = "1.2.3";
     hello.for_streams = true;
     hello.introduction = true;
     return hello;
@@ -90,7 +90,7 @@ TEST_SUITE("envelope.hello") {
             CHECK(read->session == hello.session);
             CHECK(read->received == hello.received);
             CHECK(read->max_frame == hello.max_frame);
-            CHECK(read->streams == hello.streams);
+            CHECK(read->release == hello.release);
             CHECK(read->for_streams == hello.for_streams);
             CHECK(read->introduction == hello.introduction);
         }

@@ -173,7 +173,7 @@ TEST_SUITE("gossip.long_catalogs") {
         Gossip b{Options{}, "b", 100};
 
         Pair() {
-            const Accepts accepts{.catalog_parts = true, .max_frame = 1U << 20U};
+            const Accepts accepts{.max_frame = 1U << 20U};
             t.gossip.on_link_up(1, "b", 1, t.now, accepts);
             b.on_link_up(2, "a", 1, t.now, accepts);
             pass(1000);
@@ -302,7 +302,7 @@ TEST_SUITE("gossip.long_catalogs") {
     TEST_CASE("announcements fit into the frames that the neighbour accepts") {
         Table t;
         t.gossip.set_services([=](const auto&) { return many_services(50'000, "x"); }, t.now);
-        t.gossip.on_link_up(1, "b", 1, t.now, {.catalog_parts = true, .max_frame = 1024});
+        t.gossip.on_link_up(1, "b", 1, t.now, {.max_frame = 1024});
         std::size_t sent = 0;
         for (auto out = t.gossip.take_outgoing(); !out.empty(); out = t.gossip.take_outgoing()) {
             CHECK(out[0].body.size() < 1000);

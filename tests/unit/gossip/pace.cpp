@@ -26,7 +26,7 @@ struct Pace : Table {
     Pace() {
         names = {{1, "b"}, {2, "c"}};
         for (const auto& [link, name] : names) {
-            gossip.on_link_up(link, name, 1, now, {.catalog_parts = true});
+            gossip.on_link_up(link, name, 1, now);
         }
         say(1, {{"b", 1, 0, 0}, {"m", 1, 1, 1}});
         wait(seconds(10));

@@ -1,4 +1,4 @@
-// Several routers that exchange patches, with and without older ones between them.
+// Several routers that exchange patches.
 #include <doctest/doctest.h>
 
 #include <deque>
@@ -14,16 +14,13 @@ struct Net {
     using Pairs = std::vector<std::pair<LinkId, LinkId>>;
 
     // A router's link to another one has that one's number.
-    Net(LinkId count, const Pairs& pairs, const std::set<LinkId>& old = {}) {
+    Net(LinkId count, const Pairs& pairs) {
         for (LinkId i = 0; i < count; ++i) {
-            routers.emplace_back(Options{.knows_patches = !old.contains(i)},
-                                 "m" + std::to_string(i), 100);
+            routers.emplace_back(Options{}, "m" + std::to_string(i), 100);
         }
         for (const auto& [a, b] : pairs) {
             for (const auto& [from, to] : Pairs{{a, b}, {b, a}}) {
-                routers[from].on_link_up(
-                    to, "m" + std::to_string(to), 1, now,
-                    {.catalog_parts = true, .catalog_patches = !old.contains(to)});
+                routers[from].on_link_up(to, "m" + std::to_string(to), 1, now);
             }
         }
         for (int i = 0; i < 500; ++i) {
@@ -87,19 +84,6 @@ TEST_SUITE("gossip.patches") {
         net.routers[0].on_link_resumed(1, net.now);
         net.routers[1].on_link_resumed(0, net.now);
         CHECK(net.pass(seconds(10)) < idle + 1'500);
-    }
-
-    TEST_CASE("a chain of old, new, old and new routers converges") {
-        Net net(6, {{0, 1}, {1, 2}, {2, 3}, {3, 4}, {4, 5}}, {1, 3});
-        std::size_t last_hop = 0;
-        net.copies = [&](LinkId, const Gossip::Outgoing& one) {
-            last_hop += one.link == 5 ? one.body.size() : 0;
-            return 1U;
-        };
-        net.set("name.7", false);
-        net.pass(seconds(1));
-        CHECK(net.agrees());
-        CHECK(last_hop < 300);  // the router behind an old one has made a patch
     }
 
     TEST_CASE("lost, repeated and false patches end in the right catalog") {

@@ -80,19 +80,13 @@ TEST_SUITE("router.forgetting") {
         CHECK(machines.departed().empty());
     }
 
-    TEST_CASE("an older router that reports one as missing gets a record that ends its own") {
+    TEST_CASE("a neighbour's record of one is neither listed nor answered") {
         const Revocations revocations;
         Roster roster(revocations);
-        envelope::MemberRecord missing{stopping_worker(1)->machine_id, 1'800'000'000'000, 5, {}};
+        const envelope::MemberRecord missing{
+            stopping_worker(1)->machine_id, 1'800'000'000'000, 5, {}};
         CHECK_FALSE(roster.merge(missing, second(9)));
-        CHECK(roster.refutes(missing));
-        auto reply = roster.find_missing(missing.machine, second(9)).value_or(missing);
-        CHECK_FALSE(roster.refutes(reply));
-
-        missing.machine = reply.machine = "permanent";  // as the older router sees it
-        CHECK(roster.merge(missing, second(9)));
-        CHECK(roster.merge(reply, second(9)));
-        CHECK(roster.missing(second(10)).empty());
+        CHECK_FALSE(roster.refutes(missing));
     }
 
     TEST_CASE("answers to ephemeral callers stay protected, without an entry for each") {

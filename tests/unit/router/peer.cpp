@@ -104,6 +104,7 @@ void Peer::hello_router(const std::string& machine, std::uint64_t incarnation,
     hello.received = received;
     hello.protocol = {envelope::protocol_version};
     hello.role = envelope::Role::router;
+    hello.release = JETWAY_VERSION;
     hello.machine_id = machine;
     hello.incarnation = incarnation;
     hello.max_frame = max_frame;

@@ -14,6 +14,7 @@ bool Neighbour::connect(sim::World& world) {
     envelope::Hello hello;
     hello.protocol = {envelope::protocol_version};
     hello.role = envelope::Role::router;
+    hello.release = JETWAY_VERSION;
     hello.machine_id = name_;
     hello.incarnation = 1;
     base::Bytes body;

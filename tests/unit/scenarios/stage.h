@@ -1,4 +1,4 @@
-// Stage: runs a scenario's commands in a simulated mesh. CONTRIBUTING.md lists them.
+// Stage: runs a scenario's commands in a simulated mesh. README.md lists them.
 #pragma once
 
 #include <functional>

@@ -18,6 +18,7 @@ struct CatalogForger final : Actor {
         envelope::Hello hello;
         hello.protocol = {envelope::protocol_version};
         hello.role = envelope::Role::router;
+        hello.release = JETWAY_VERSION;
         hello.machine_id = "forger";
         hello.incarnation = 1;
         envelope::Announce lie;

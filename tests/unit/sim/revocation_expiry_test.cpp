@@ -168,7 +168,7 @@ TEST_SUITE("sim.revocation_expiry") {
     }
 
     TEST_CASE("a new machine takes more than 10,000 revocations, a few in each turn") {
-        constexpr std::size_t count = router::Revocations::size_max + 1;
+        constexpr std::size_t count = 10'001;
         ClockedMesh mesh(ClockedMesh::shaped("line", 3), 1);
         for (std::size_t i = 0; i < count; ++i) {
             mesh.world.host(0).revocations.push_back(

@@ -66,11 +66,11 @@ TEST_SUITE("terminal.liveness") {
         CHECK(link.pings_in(seconds(2)) == 7);
     }
 
-    TEST_CASE("a written `hello`, a short `dead_after` or an older peer keeps the PINGs fast") {
+    TEST_CASE("a written `hello`, a short `dead_after` or a client keeps the PINGs fast") {
         Pinger written({.fixed = {.hello = true}});
         Pinger impatient({.dead_after = milliseconds(900)});
-        Pinger older({}, false);
-        for (Pinger* link : {&written, &impatient, &older}) {
+        Pinger client({}, false);
+        for (Pinger* link : {&written, &impatient, &client}) {
             link->pings_in(seconds(10));
             CHECK(link->pings_in(seconds(30)) >= 99);
         }

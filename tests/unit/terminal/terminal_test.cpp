@@ -50,6 +50,7 @@ struct Table : Receiver {
         hello.machine_id = router ? "b" : "";
         hello.incarnation = router ? 1 : 0;
         hello.for_streams = for_streams;
+        hello.release = router ? JETWAY_VERSION : "";
         Bytes body;
         envelope::append_hello(body, hello);
         return frame(Kind::hello, body);
@@ -198,7 +199,26 @@ TEST_SUITE("terminal.conversation") {
         }
     }
 
-    TEST_CASE("a peer that has pieces needs no long frames, so its length must be damaged") {
+    TEST_CASE("a router is refused unless it names its release or has the mark of 0.6.0") {
+        for (const std::string_view flag : {"catalogPatches", "pieces"}) {
+            Table t;
+            Bytes hello;
+            envelope::Packer packer(hello);
+            packer.map(5).text("protocol").array(1).number(1).text("role").text("router");
+            packer.text("machineId")
+                .text("b")
+                .text("incarnation")
+                .number(1)
+                .text(flag)
+                .boolean(true);
+            t.say(Kind::hello, hello);
+            CHECK(t.terminal.closing_code() == (flag == "pieces" ? "version" : ""));
+            CHECK(t.terminal.closing_message() ==
+                  (flag == "pieces" ? "upgrade b to 0.6.0 first" : ""));
+        }
+    }
+
+    TEST_CASE("a router needs no long frames, so its length must be damaged") {
         Table t;
         Bytes hello;
         envelope::append_hello(hello, {.protocol = {1},
@@ -210,7 +230,7 @@ TEST_SUITE("terminal.conversation") {
                                        .session = {},
                                        .address = {},
                                        .connect = {},
-                                       .pieces = true});
+                                       .release = JETWAY_VERSION});
         t.say(Kind::hello, hello);
         t.hear({0, 0x80, 0, 0});
         for (int i = 0; i < 6; ++i) {

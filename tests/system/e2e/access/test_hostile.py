@@ -160,7 +160,7 @@ machines:
         machine = "mallory"
         announce = {"machineId": machine, "incarnation": 1, "full": True, "digest": bytes(8),
                     "routes": [[machine, 1, 0, 0]], "catalogs": [
-                        {"machineId": machine, "incarnation": 1, "revision": 1,
+                        {"machineId": machine, "incarnation": 1, "revision": 1, "release": "0.7.0",
                          "services": [{"name": "ear", "instance": 1, "health": "up"}]}]}
         with Peer(self.network) as peer:
             peer.write(hostile.frame(plain.HELLO, hostile.pack(hostile.router_hello(machine))) +

@@ -64,7 +64,7 @@ machines:
         """Connects as the router `machine`, and announces these routes and catalogs."""
         peer = Peer((self.host, self.network))
         self.addCleanup(peer.__exit__)
-        own = {"machineId": machine, "incarnation": 1, "revision": 1,
+        own = {"machineId": machine, "incarnation": 1, "revision": 1, "release": "0.7.0",
                "services": [{"name": name, "instance": 1, "health": "up"} for name in services]}
         announce = {"machineId": machine, "incarnation": 1, "full": True, "digest": bytes(8),
                     "routes": [[machine, 1, 0, 0], *routes], "catalogs": [own, *catalogs]}
@@ -304,7 +304,7 @@ class Neighbours(Rights):
     def test_a_machine_that_a_neighbour_may_not_announce_is_ignored_and_reported(self):
         self.start_with(", announce: {machines: ['edge-*']}")
         def has(machine, service):
-            return {"machineId": machine, "incarnation": 1, "revision": 1,
+            return {"machineId": machine, "incarnation": 1, "revision": 1, "release": "0.7.0",
                     "services": [{"name": service, "instance": 1, "health": "up"}]}
         self.neighbour("b", routes=[["bank", 1, 1, 1], ["edge-7", 1, 1, 1]], services=["web"],
                        catalogs=[has("bank", "safe"), has("edge-7", "sensor")])
@@ -327,7 +327,7 @@ class Neighbours(Rights):
     def test_with_strict_services_a_machine_has_what_the_deployment_gives_it(self):
         self.start_with("", top="strict_services: true")
         self.neighbour("b", services=["web", "safe"], routes=[["stranger", 1, 1, 1]],
-                       catalogs=[{"machineId": "stranger", "incarnation": 1, "revision": 1,
+                       catalogs=[{"machineId": "stranger", "incarnation": 1, "revision": 1, "release": "0.7.0",
                                   "services": [{"name": "web", "instance": 1, "health": "up"}]}])
         until(lambda: ("web", "b") in self.listed(), what="web")
         self.assertEqual(self.listed(), {("web", "b")})

@@ -164,7 +164,7 @@ class Outputs(GatedMesh):
 
     def test_lines(self):
         self.worker("wc -c")
-        done = self.at("hub", "map", "work", "--newline", "--strip-bom", stdin="\ufeffab\r\nc")
+        done = self.at("hub", "map", "work", "--newline", stdin="\ufeffab\r\nc")
         self.assertEqual(self.succeeds(done), "3\n2\n")
         done = self.at("hub", "map", "work", stdin=f"a\n{'x' * 2**21}\nbc\n")
         self.fails(done, 2, "more than 1 MiB")

@@ -153,7 +153,7 @@ class Joining(JoinedMesh):
         hub = self.init()
         tls = ssl.create_default_context(cafile=self.certs("hub") / "ca.pem")
         host, port = self.hub_address.split(":")
-        hello = {"protocol": [1], "role": "router", "machineId": "guest", "incarnation": 1}
+        hello = {"protocol": [1], "role": "router", "machineId": "guest", "incarnation": 1, "release": "0.7.0"}
         for sent, words in ((frame(1, msgpack.packb(hello)), b"no certificate"),
                             (frame(ENROLL, msgpack.packb({"request": "renew"})), b"unexpected request")):
             with tls.wrap_socket(socket.create_connection((host, int(port)), 5), server_hostname="hub") as connection:

@@ -1,4 +1,4 @@
-// A diagnosis follows the cause of a failure. The sentence counts only if there is no cause.
+// A diagnosis follows the cause of a failure. The sentence never counts.
 #include "faces/console/causes.h"
 
 #include <doctest/doctest.h>
@@ -37,14 +37,13 @@ std::vector<Finding> findings_of_warning(const char* event, const Json& fields) 
 }
 
 // `is_diagnosed` gets the fields of a failure, and says whether `doctor` has recognized it.
-void check_diagnosis(const char* old_sentence, const char* code, const char* machine,
+void check_diagnosis(const char* sentence, const char* code, const char* machine,
                      const std::function<bool(Json)>& is_diagnosed) {
-    CAPTURE(old_sentence);
+    CAPTURE(sentence);
     CHECK(is_diagnosed({{"why", "new words"}, {"causeCode", code}, {"causeMachine", machine}}));
-    CHECK(is_diagnosed({{"why", old_sentence}}));
+    CHECK_FALSE(is_diagnosed({{"why", sentence}}));
     CHECK_FALSE(
-        is_diagnosed({{"why", old_sentence}, {"causeCode", "other"}, {"causeMachine", machine}}));
-    CHECK_FALSE(is_diagnosed({{"why", "new words"}}));
+        is_diagnosed({{"why", sentence}, {"causeCode", "other"}, {"causeMachine", machine}}));
 }
 
 constexpr const char* certificate_of_store =
@@ -76,7 +75,8 @@ TEST_SUITE("console.causes") {
             "our certificate was refused: ours is for store", "own-certificate-refused", "",
             [](const Json& fields) {
                 std::vector<RouterAnswers> routers = app_store_and_laptop();
-                routers[0].events = one_warning("TLS failed", {{"why", certificate_of_store}});
+                routers[0].events = one_warning(
+                    "TLS failed", {{"causeCode", "wrong-certificate"}, {"causeMachine", "store"}});
                 routers[1].events = one_warning("handshake refused", fields);
                 return examine(routers).empty();
             });
@@ -120,19 +120,9 @@ TEST_SUITE("console.causes") {
                         });
     }
 
-    TEST_CASE("an issuer that can't write its files is recognized") {
-        check_diagnosis("can't write /etc/jetway/a.pem", "storage", "", [](const Json& fields) {
-            const base::Error refusal{"EROFS", fields.value("why", ""),
-                                      base::Cause::of(fields.value("causeCode", ""))};
-            return cause_of_refused_join(refusal).code == "storage";
-        });
-    }
-
-    TEST_CASE("a name that is too long, or a sentence without a name, names no machine") {
+    TEST_CASE("a name that is too long names no machine") {
         const std::string name(base::Cause::size_max + 1, 'm');
         CHECK(cause_at({{"causeCode", "revoked"}, {"causeMachine", name}}).machine.empty());
-        CHECK(cause_at({{"why", "certificate is for " + name}}).machine.empty());
-        CHECK(cause_at({{"why", "the certificate of is revoked"}}).code.empty());
     }
 }
 

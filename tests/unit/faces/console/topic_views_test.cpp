@@ -16,13 +16,6 @@ std::vector<Finding> findings_in(const char* topics) {
 }  // namespace
 
 TEST_SUITE("console.topic_views") {
-    TEST_CASE("a router that doesn't know the request is called too old") {
-        tests::Desk desk([](const Request& request) {
-            return base::Result<envelope::Json>(router::no_such_request(request.name));
-        });
-        CHECK(desk.type("topics\n").find("too old for topics") != std::string::npos);
-    }
-
     TEST_CASE("a name without a publisher is called so") {
         CHECK(topics_text(envelope::Json::object(), "tmep", false)
                   .starts_with("nobody publishes `tmep`, and it has no subscribers"));
@@ -67,9 +60,8 @@ TEST_SUITE("console.topic_views") {
         CHECK(found[1].is_denied_call);
     }
 
-    TEST_CASE("doctor asks neither an old router nor a healthy one for its topics") {
+    TEST_CASE("doctor doesn't ask a healthy router for its topics") {
         using envelope::Json;
-        CHECK_FALSE(may_have_topic_troubles(Json::parse(R"({"version": "0.4.0"})")));
         CHECK_FALSE(may_have_topic_troubles(Json::parse(R"({"topics": {"replaced": 7}})")));
         CHECK(may_have_topic_troubles(Json::parse(R"({"topics": {"failingWants": 1}})")));
     }

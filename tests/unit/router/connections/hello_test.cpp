@@ -149,6 +149,7 @@ TEST_SUITE("router.hello") {
     TEST_CASE("a router at a local terminal and a service at a network one are `forbidden`") {
         const auto router = [](auto& h) {
             h.role = envelope::Role::router;
+            h.release = JETWAY_VERSION;
             h.machine_id = "b";
             h.incarnation = 1;
         };
@@ -181,6 +182,7 @@ TEST_SUITE("router.hello") {
                                                    .certified = c.certified});
             peer.say(Kind::hello, hello_body([](auto& h) {
                          h.role = envelope::Role::router;
+                         h.release = JETWAY_VERSION;
                          h.machine_id = "b";
                          h.incarnation = 1;
                      }));
@@ -228,6 +230,7 @@ TEST_SUITE("router.hello") {
     TEST_CASE("a router of our own machineId is refused as `duplicate-machine`") {
         CHECK(refusal(hello_body([](auto& h) {
                           h.role = envelope::Role::router;
+                          h.release = JETWAY_VERSION;
                           h.machine_id = "a";
                           h.incarnation = 1;
                       }),

@@ -44,6 +44,7 @@ public:
         envelope::Hello hello;
         hello.protocol = {envelope::protocol_version};
         hello.role = role;
+        hello.release = JETWAY_VERSION;
         hello.machine_id = role == envelope::Role::router ? "b" : "";
         hello.incarnation = 1;
         Bytes body;

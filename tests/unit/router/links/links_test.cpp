@@ -193,6 +193,7 @@ TEST_SUITE("router.links") {
         envelope::Hello hello;
         hello.protocol = {1};
         hello.role = envelope::Role::router;
+        hello.release = JETWAY_VERSION;
         hello.machine_id = "c";
         hello.incarnation = 1;
         Bytes body;

@@ -149,18 +149,6 @@ TEST_SUITE("router.pieces") {
         CHECK(has_paused);
         CHECK(link.resume() == Sizes{500'000});
     }
-
-    TEST_CASE("an older router gets whole frames") {
-        Mesh mesh;
-        mesh.add("a");
-        Peer& older = mesh.connect("a", Entry::network_listener);
-        older.hello_router("b", 1, 0, Bytes(16, 1));
-        mesh.run();
-        const Neighbour* neighbour = mesh["a"].neighbours().to("b");
-        REQUIRE(neighbour != nullptr);
-        CHECK(neighbour->session.numbered());
-        CHECK_FALSE(neighbour->session.has_pieces());
-    }
 }
 
 }  // namespace jetway::router::testing

@@ -37,10 +37,10 @@ envelope::Hello hello_of_b() {
     envelope::Hello hello;
     hello.protocol = {envelope::protocol_version};
     hello.role = envelope::Role::router;
+    hello.release = JETWAY_VERSION;
     hello.machine_id = "b";
     hello.incarnation = 1;
     hello.session = Bytes(16, 3);
-    hello.streams = true;
     return hello;
 }
 
@@ -210,31 +210,22 @@ TEST_SUITE("router.stream_connections") {
         CHECK(t.mesh["a"].connections().size() == 2);
     }
 
-    TEST_CASE("a neighbour gets none if its HELLO doesn't say that it carries byte streams") {
-        for (const bool streams : {false, true}) {
-            Mesh mesh;
-            Router& a = mesh.add("a", {"b"});
-            const TerminalId id =
-                a.dialled(0, {.by = Entry::dialled, .peer_address = "b"}, mesh.now);
-            envelope::Hello hello = hello_of_b();
-            hello.streams = streams;
-            Bytes body;
-            envelope::append_hello(body, hello);
-            Bytes bytes;
-            envelope::append_frame(bytes, {.kind = Kind::hello, .flags = 0, .hops = 0, .pin = {}},
-                                   body);
-            a.on_bytes(id, bytes, nullptr, mesh.now);
-            CHECK(a.neighbours().size() == 1);
-            CHECK(a.take_effects().dials.size() == (streams ? 1 : 0));
-            const TerminalId second =
-                a.dialled(0, {.by = Entry::dialled, .peer_address = "b"}, mesh.now);
-            CHECK((second != 0) == streams);
-            if (streams) {  // this answer doesn't say what the connection carries
-                a.on_bytes(second, bytes, nullptr, mesh.now);
-                CHECK(a.connections().find(second)->terminal.closing_code() == "bad-hello");
-                CHECK(a.connections().find(id)->terminal.up());
-            }
-        }
+    TEST_CASE("the answer on the second connection must say what that carries") {
+        Mesh mesh;
+        Router& a = mesh.add("a", {"b"});
+        const TerminalId id = a.dialled(0, {.by = Entry::dialled, .peer_address = "b"}, mesh.now);
+        Bytes body;
+        envelope::append_hello(body, hello_of_b());
+        Bytes bytes;
+        envelope::append_frame(bytes, {.kind = Kind::hello, .flags = 0, .hops = 0, .pin = {}},
+                               body);
+        a.on_bytes(id, bytes, nullptr, mesh.now);
+        CHECK(a.take_effects().dials.size() == 1);
+        const TerminalId second =
+            a.dialled(0, {.by = Entry::dialled, .peer_address = "b"}, mesh.now);
+        a.on_bytes(second, bytes, nullptr, mesh.now);
+        CHECK(a.connections().find(second)->terminal.closing_code() == "bad-hello");
+        CHECK(a.connections().find(id)->terminal.up());
     }
 }
 

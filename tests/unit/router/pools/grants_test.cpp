@@ -24,7 +24,7 @@ TEST_SUITE("router.grants") {
             CHECK_FALSE(grants.take("b", second, key));
             CHECK(grants.all().size() == 1);
         }
-        SUBCASE("an older router needs none") {
+        SUBCASE("a job without a ticket needs none") {
             CHECK(grants.take("a", 0, key));
         }
         SUBCASE("a lapsed grant is repeated once, and only to its caller") {

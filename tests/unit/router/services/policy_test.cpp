@@ -64,14 +64,12 @@ TEST_SUITE("balance.policy") {
         }
     }
 
-    TEST_CASE("the options of a pool travel in words that older routers read without an effect") {
+    TEST_CASE("the options of a pool are read in their plain and their wrapped form") {
         const Policy policy = *parse_policy("pool reruns=2 split=v1:1 lost_after=2m wait=10m");
         CHECK(policy.text() == "pool split=v1:1 wait=10m lost_after=2m reruns=2");
-        CHECK(policy.wire_text() ==
-              "pool split=wait=10m:1 split= split=lost_after=2m:1 split= "
-              "split=reruns=2:1 split= split=v1:1");
-        CHECK(*parse_policy(policy.wire_text()) == policy);
-        CHECK(parse_policy("wait= lost_after= reruns=0", policy)->wire_text() == "pool split=v1:1");
+        CHECK(*parse_policy("pool split=wait=10m:1 split= split=lost_after=2m:1 split= "
+                            "split=reruns=2:1 split= split=v1:1") == policy);
+        CHECK(parse_policy("wait= lost_after= reruns=0", policy)->text() == "pool split=v1:1");
         for (const char* wrong :
              {"wait=10", "wait=25h", "lost_after=999ms", "reruns=101", "reruns=-1"}) {
             CHECK_FALSE(parse_policy(wrong, policy));
@@ -82,17 +80,11 @@ TEST_SUITE("balance.policy") {
         const Policy policy = *parse_policy("pool job_memory=2GiB run_timeout=30m");
         CHECK(policy.text() == "pool run_timeout=30m job_memory=2GiB");
         CHECK(parse_policy("run_timeout= job_memory=", policy)->text() == "pool");
-        CHECK(parse_policy(parse_policy("pool spread=all")->wire_text())->text() ==
-              "pool spread=all");
-        CHECK(parse_policy(parse_policy("pool spread=nearest")->wire_text())->text() ==
-              "pool spread=nearest");
-        // 0.5.0 refuses a whole policy whose `spread` it doesn't know.
-        CHECK(parse_policy("pool spread=nearest")->wire_text().find("spread=") ==
-              std::string::npos);
+        CHECK(parse_policy("pool split=spread=all:1 split=")->text() == "pool spread=all");
+        CHECK(parse_policy("pool split=spread2=nearest:1 split=")->text() == "pool spread=nearest");
         CHECK(parse_policy("spread=", *parse_policy("pool spread=nearest"))->text() == "pool");
         CHECK_FALSE(parse_policy("pool spread=yes"));
-        CHECK(parse_policy(parse_policy("pool queries=direct")->wire_text())->text() ==
-              "pool queries=direct");
+        CHECK(parse_policy("pool split=queries=direct:1 split=")->text() == "pool queries=direct");
         CHECK_FALSE(parse_policy("pool queries=yes"));
         CHECK_FALSE(parse_policy("nearest queries=direct"));
         for (const char* wrong : {"pool run_timeout=5", "pool job_memory=1kB", "pool job_memory=x",
@@ -110,16 +102,15 @@ TEST_SUITE("balance.policy") {
         CHECK_FALSE(parse_policy("random lost_after=1m", pool));
         const Policy waiting = *parse_policy("random wait=1m", pool);
         CHECK(waiting.text() == "random timeout=5s wait=1m");
-        CHECK(waiting.wire_text().find("wait=") == std::string::npos);  // 0.5.0 would refuse that
-        CHECK(*parse_policy(waiting.wire_text()) == waiting);
+        CHECK(*parse_policy("random split=wait2=1m:1 split= timeout=5s") == waiting);
     }
 
-    TEST_CASE("outage_timeout travels in words that older routers read without an effect") {
+    TEST_CASE("outage_timeout is read in its plain and its wrapped form") {
         const Policy policy = *parse_policy("sticky source outage_timeout=15m split=v1:1");
         CHECK(policy.text() == "sticky source split=v1:1 outage_timeout=15m");
-        CHECK(policy.wire_text() == "sticky source split=outage_timeout=15m:1 split= split=v1:1");
-        CHECK(*parse_policy(policy.wire_text()) == policy);
-        CHECK(parse_policy("outage_timeout=", policy)->wire_text() == "sticky source split=v1:1");
+        CHECK(*parse_policy("sticky source split=outage_timeout=15m:1 split= split=v1:1") ==
+              policy);
+        CHECK(parse_policy("outage_timeout=", policy)->text() == "sticky source split=v1:1");
         for (const char* wrong :
              {"outage_timeout=15", "outage_timeout=999ms", "outage_timeout=25h"}) {
             CHECK_FALSE(parse_policy(wrong));

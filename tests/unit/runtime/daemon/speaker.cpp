@@ -28,6 +28,7 @@ base::Bytes router_hello() {
     envelope::Hello hello;
     hello.protocol = {envelope::protocol_version};
     hello.role = envelope::Role::router;
+    hello.release = JETWAY_VERSION;
     hello.machine_id = "machine-b";
     hello.incarnation = 1;
     base::Bytes body;

@@ -162,6 +162,7 @@ private:
         };
         JetwayError error(text("code"), text("message"));
         error.at = text("at");
+        error.cause = text("causeCode");
         error.begun = fields["begun"] == Value(true);
         error.may_have_run = error.begun || fields["notRun"] != Value(true);
         return error;
