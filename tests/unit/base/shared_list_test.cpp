@@ -9,11 +9,10 @@ TEST_SUITE("base.shared_list") {
         const SharedList<int> original{1, 2};
         SharedList<int> copy = original;
         CHECK(&copy.get() == &original.get());
-        copy.insert(copy.begin(), 0);
-        CHECK(copy == std::vector{0, 1, 2});
+        copy.push_back(3);
+        CHECK(copy == std::vector{1, 2, 3});
         copy = original;
-        std::vector<int>& as_vector = copy;
-        as_vector.pop_back();
+        copy.edit().pop_back();
         CHECK(copy == std::vector{1});
         CHECK(original == std::vector{1, 2});
     }

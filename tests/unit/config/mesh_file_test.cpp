@@ -53,8 +53,8 @@ TEST_SUITE("config.mesh_file") {
             CHECK(access.may_call("web", machine) == (machine == "a" || machine == "b"));
         }
         CHECK(access.may_offer("db", "y"));
-        CHECK(access.why_not_offer("db", "z")->ends_with(", in mesh.yml)"));
-        CHECK(access.why_not_offer("db", "x")->ends_with("offer: [y, z]})"));
+        CHECK(access.why_not_offer("db", "z")->text.ends_with(", in mesh.yml)"));
+        CHECK(access.why_not_offer("db", "x")->text.ends_with("offer: [y, z]})"));
     }
 
     TEST_CASE("a merge key costs no strict rule its effect, and overlaps get a warning") {

@@ -90,7 +90,7 @@ TEST_SUITE("gossip.patches") {
         for (std::uint64_t seed = 1; seed <= 4; ++seed) {
             CAPTURE(seed);
             base::Random random(seed);
-            Net net(6, prism, {static_cast<LinkId>(3 + seed)});
+            Net net(6, prism);
             net.copies = [&](LinkId, Gossip::Outgoing& one) {
                 envelope::Announce announce = *envelope::read_announce(one.body);
                 if (announce.updates.empty() || announce.updates[0].patches.empty()) {

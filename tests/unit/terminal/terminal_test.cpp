@@ -5,6 +5,8 @@
 
 #include <algorithm>
 
+#include "envelope/packer.h"
+
 namespace jetway::terminal {
 
 namespace {

@@ -63,7 +63,8 @@ TEST_SUITE("router.permissions") {
         CHECK(answer(rule, tcp(), hello({}, "SECRET")).empty());
         CHECK(answer(rule, tcp(), hello({}, "SECRETS")) == "forbidden");
         CHECK(answer(rule, tcp(), hello({})) == "forbidden");
-        CHECK(*why_not_connect(rule, tcp(), "") == *why_not_connect(rule, tcp(), "wrong"));
+        CHECK(why_not_connect(rule, tcp(), "")->text ==
+              why_not_connect(rule, tcp(), "wrong")->text);
         CHECK(answer(rule, tcp("other"), hello({})).empty());  // the rule is for another terminal
     }
 
@@ -94,7 +95,7 @@ TEST_SUITE("router.permissions") {
         CHECK(answer(rule, tcp(), hello({})).empty());
         rule.attach = std::vector<std::string>{};
         CHECK(answer(rule, tcp(), hello({"web"})) == "forbidden");
-        CHECK(why_not_attach(rule, "web")->find("`web`") != std::string::npos);
+        CHECK(why_not_attach(rule, "web")->text.find("`web`") != std::string::npos);
     }
 
     TEST_CASE("an ATTACH with one name that may not be attached attaches none of its names") {
@@ -273,10 +274,12 @@ TEST_SUITE("router.permissions") {
         ControlRights rights;
         rights.remote = {"b"};
         Arrival link{.by = Entry::network_listener, .peer_address = "peer"};
-        CHECK(why_not_control_from(rights, link, "client-1@b")->find("TLS") != std::string::npos);
+        CHECK(why_not_control_from(rights, link, "client-1@b")->text.find("TLS") !=
+              std::string::npos);
         link.encrypted = true;
         CHECK_FALSE(why_not_control_from(rights, link, "client-1@b"));
-        CHECK(why_not_control_from(rights, link, "client-1@c")->find("admin") != std::string::npos);
+        CHECK(why_not_control_from(rights, link, "client-1@c")->text.find("admin") !=
+              std::string::npos);
         CHECK(why_not_control_from(rights, link, ""));
     }
 }

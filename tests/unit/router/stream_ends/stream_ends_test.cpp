@@ -222,7 +222,7 @@ TEST_SUITE("router.stream_ends") {
         const Talker& web = mesh.connect(0, "web@m2");
         mesh.settle();
         Options options = mesh.world.host(2).options;
-        options.access.rules.front().call = std::vector<std::string>{"m1"};
+        options.access.rules.edit().front().call = std::vector<std::string>{"m1"};
         mesh.world.host(2).router->reconfigure(options, mesh.world.now());
         mesh.settle();
         CHECK(db.outcome == "forbidden");
