@@ -246,10 +246,13 @@ class Of1990577b(Of9d716e69):
 
     def test_calls_wait_as_long_as_the_shared_file_or_else_the_deployment_file_says(self):
         def wait():
-            return json.loads(self.succeeds(self.at("hub", "config", "--json")))
+            (row,) = [row for row in hub.ask("config")["settings"] if row["key"] == "calls.wait"]
+            return row["value"], row["source"]
 
-        self.start("hub")
-        print(wait())
+        hub = self.start("hub")
+        self.assertEqual(wait(), ("20s", "mesh.yml"))
+        self.succeeds(self.at_issuer("apply", "--rollback", "--yes"))
+        self.assertEqual(wait(), ("10s", "deployment.yml"))
 
     def test_a_message_in_a_flow_reaches_the_next_consumer(self):
         self.start("hub")
