@@ -230,11 +230,6 @@ void check_access(const MachineConfig& machine, const RuleIndex& rules, Problems
     const auto refuse = [&](const std::string& why) {
         problems.add(machine.place, in_quotes(machine.name) + ": " + why);
     };
-    if (!access.empty() && !security.complete()) {
-        refuse(
-            "`access` and `security.end_to_end` need certificates: expected `security: "
-            "{certificates: DIR}`, as `jetway init` and `jetway certs` make them");
-    }
     if (!access.empty() && machine.names.endpoints) {
         refuse(
             "with `names.answer: endpoints`, programs connect around the routers, so `access` and "

@@ -26,6 +26,12 @@ public:
             by_name_.emplace(machines_[i].config.name, i);
         }
         index_links();
+        const bool shares_secret = std::ranges::none_of(machines_, [](const MachineDraft& one) {
+            return one.config.insecure || one.config.security.complete();
+        });
+        for (MachineDraft& machine : machines_) {
+            machine.config.security.shares_secret = shares_secret;
+        }
     }
 
     void check() {
@@ -34,6 +40,7 @@ public:
         }
         for (const MachineDraft& machine : machines_) {
             check_addresses(machine);
+            check_has_certificates(machine);
         }
     }
 
@@ -250,10 +257,33 @@ private:
         return neighbours;
     }
 
+    void check_has_certificates(const MachineDraft& draft) {
+        const MachineConfig& machine = draft.config;
+        const std::string expected =
+            " certificates: expected `security: {certificates: DIR}`, the folder where `jetway "
+            "certs` puts them";
+        const auto check = [&](const Address& address, Place at) {
+            if (address.is_encrypted() && !machine.security.has_keys()) {
+                problems_.add(at, in_quotes(address.text()) + " needs" + expected);
+            }
+        };
+        for (std::size_t i = 0; i < machine.listen.size(); ++i) {
+            check(machine.listen[i], draft.listen[i]);
+        }
+        for (std::size_t i = 0; i < machine.links.size(); ++i) {
+            check(machine.links[i].address, draft.links[i].address);
+        }
+        if (!machine.router.access.empty() && !machine.security.has_keys()) {
+            problems_.add(
+                machine.place,
+                in_quotes(machine.name) + ": `access` and `security.end_to_end` need" + expected);
+        }
+    }
+
     // A machine without `listen` listens where others dial it. If they dial with TLS, it needs
     // certificates.
     void check_certificates(const LinkConfig& link, const MachineDraft& peer, Place at) {
-        if (link.address.is_encrypted() && !peer.has_listen && !peer.config.security.complete()) {
+        if (link.address.is_encrypted() && !peer.has_listen && !peer.config.security.has_keys()) {
             problems_.add(at, in_quotes(link.peer) + " would listen at " +
                                   in_quotes(link.address.text()) +
                                   " and has no certificates: expected `security: {certificates: "
@@ -297,9 +327,11 @@ private:
                 std::any_of(machine.listen.begin(), machine.listen.end(),
                             [](const Address& at) { return at.scheme == Scheme::ws; });
             const bool wants_tls = is_dialled(Scheme::wss) || machine.security.network_tls;
-            const bool can_require_tls = machine.security.complete() && !is_dialled(Scheme::ws);
+            const bool can_require_tls = machine.security.shares_secret ||
+                                         (machine.security.complete() && !is_dialled(Scheme::ws));
             machine.security.behind_reverse_proxy = listens && wants_tls && can_require_tls;
-            if (!listens || machine.insecure || wants_tls == can_require_tls) {
+            if (!listens || machine.insecure || machine.security.shares_secret ||
+                wants_tls == can_require_tls) {
                 continue;
             }
             std::string remedy = "write `security.network: tls`";
@@ -376,6 +408,22 @@ std::vector<MachineDraft> read_machines(const YamlNode& node, const YamlNode* de
     return machines;
 }
 
+void warn_of_rules_with_secret(const YamlNode& root, const Deployment& deployment,
+                               Problems& problems) {
+    const YamlNode* rules = root.find("access");
+    for (const YamlNode& machine : root.find("machines")->items) {
+        rules = rules != nullptr ? rules : machine.find("access");
+    }
+    if (rules != nullptr && (std::ranges::any_of(deployment.machines, needs_secret) ||
+                             (deployment.others && needs_secret(*deployment.others)))) {
+        problems.warn(
+            rules->place,
+            "access: the machines share one secret, so each can take another's name, and "
+            "these rules only prevent mistakes. To keep a machine out, make the mesh with "
+            "`jetway init`");
+    }
+}
+
 }  // namespace
 
 const MachineConfig* Deployment::find(std::string_view name) const {
@@ -440,6 +488,7 @@ Checked parse_deployment(std::string_view text) {
                          "machine: " + in_quotes(own_machine) + " is not under `machines`");
         }
         check_issuers(deployment, problems);
+        warn_of_rules_with_secret(*root, deployment, problems);
         add_start_warnings(*section.find("machines"), deployment, problems);
         deployment.warnings = problems.take_warnings();
         deployment.expectations = std::move(expectations);
@@ -471,7 +520,14 @@ bool uses_tls(const MachineConfig& machine) {
 }
 
 bool needs_certificates(const MachineConfig& machine) {
-    return uses_tls(machine) || !machine.router.access.empty() || !machine.security.issuer.empty();
+    return !machine.security.shares_secret &&
+           (uses_tls(machine) || !machine.router.access.empty() ||
+            !machine.security.issuer.empty());
+}
+
+bool needs_secret(const MachineConfig& machine) {
+    return machine.security.shares_secret && (!machine.links.empty() || !machine.listen.empty() ||
+                                              !machine.seeds.empty() || !machine.etcd.empty());
 }
 
 bool is_self_organising(const MachineConfig& machine) {
@@ -517,7 +573,9 @@ std::vector<Address> insecure_listeners(const MachineConfig& machine) {
             found.push_back(address);
         }
     };
-    std::for_each(machine.listen.begin(), machine.listen.end(), look_at);
+    if (!machine.security.shares_secret) {
+        std::for_each(machine.listen.begin(), machine.listen.end(), look_at);
+    }
     for_each_listener(machine, look_at);
     return found;
 }

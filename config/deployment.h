@@ -107,11 +107,15 @@ struct Security {
     bool behind_reverse_proxy = false;
     std::string issuer{};  // the machine whose router admits machines and renews their certificates
     base::Duration lifetime = std::chrono::hours(365 * 24);  // of the certificates that it issues
+    // Inferred: no machine of the file has certificates or `insecure`.
+    bool shares_secret = false;
 
     // True if all three files are known.
     bool complete() const {
         return !certificates.empty() || (!ca.empty() && !certificate.empty() && !key.empty());
     }
+    // True if the machine can show a certificate to other routers.
+    bool has_keys() const { return complete() || shares_secret; }
 
     friend bool operator==(const Security&, const Security&) = default;
 };
@@ -204,7 +208,7 @@ struct MachineConfig {
     StreamBounds streams;
     NamesConfig names;
     IngressConfig ingress;
-    std::string state;       // a folder for what the router remembers; empty: none
+    std::string state;       // a folder for what the router remembers; empty: `default_state`
     std::string containers;  // `docker`, or the socket of an engine; empty: none
     Admin admin;
     std::vector<Listener> ninep;  // where /svc is served, besides its default socket
@@ -214,6 +218,7 @@ struct MachineConfig {
     std::shared_ptr<const std::vector<std::pair<std::string, std::string>>> listed_domains{};
     std::set<std::string, std::less<>> written{};  // the paths of the settings that the file has
     base::SharedList<std::string> trusted_networks{};  // see config/trusted_networks.h
+    std::string default_state{};  // the router sets it: see runtime/daemon/state_folders.h
 };
 
 struct Deployment {
@@ -258,6 +263,8 @@ bool is_self_organising(const MachineConfig& machine);
 base::Duration idle_interval(const MachineConfig& machine);
 // True also if it needs them only for tunnels.
 bool needs_certificates(const MachineConfig& machine);
+// True if it has links, and its certificate comes from the mesh's secret instead of files.
+bool needs_secret(const MachineConfig& machine);
 
 // The default sockets of a router whose own socket is `socket`: `/run/jetway/a.sock` has its /svc
 // tree at `/run/jetway/a/svc`, and its debug terminal at `/run/jetway/a/debug`.

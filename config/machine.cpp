@@ -111,7 +111,7 @@ private:
                           "`host:port` or `tls://host:port`");
             return std::nullopt;
         }
-        return address && check_certificates(*address, node.place) ? address : std::nullopt;
+        return address;
     }
 
     bool check_certificates(const Address& address, Place at) {

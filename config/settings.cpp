@@ -62,8 +62,11 @@ std::vector<Setting> make_settings() {
     constexpr Count many{1, 1'000'000};
     return {
         setting("insecure", Boolean{}, FIELD(insecure),
-                "The router may listen beyond loopback without encryption and authentication. "
-                "Otherwise it does not start there. `run --insecure` does the same."),
+                "Links without `tls://` or `wss://` have no encryption and no authentication, and "
+                "the router "
+                "may have such listeners beyond loopback. Without this and without certificates, "
+                "routers "
+                "[share a secret](security.md#the-shared-secret). `run --insecure` does the same."),
         setting("trusted_networks", Networks{}, FIELD(trusted_networks),
                 "DNS, virtual IPs, forwards and `names.proxy` serve only this machine and "
                 "[these networks](streams.md#names-in-containers), and need no `insecure`."),
@@ -178,7 +181,10 @@ std::vector<Setting> make_settings() {
                 "Where the router keeps its persistent state: "
                 "[overrides](services.md#runtime-overrides), "
                 "revocations, `mesh.yml`, the members, DNS domains, virtual IPs, and the last good "
-                "rules of the `ingress`."),
+                "rules of the `ingress`. By default, that is a folder below `$STATE_DIRECTORY` or "
+                "`~/.local/state/jetway`, which belongs to the path of this file and to the "
+                "machine. Revocations, `mesh.yml` and the members then stay beside the "
+                "certificates, if there are any."),
         setting(
             "containers", Text{"`docker`, or the path of an engine's socket"}, FIELD(containers),
             "The router registers the [containers](containers.md) of this machine that have the "

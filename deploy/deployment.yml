@@ -2,9 +2,8 @@
 #   jetway run deployment.yml --machine machine-a
 # or run all three on one host: jetway up deployment.yml
 
-# These links are not encrypted or authenticated: anyone who can reach a port can join the mesh.
-# Jetway only starts like this if the file says `insecure: true`.
-insecure: true
+# The routers share a secret, which encrypts their links. The first one makes the file
+# ~/.local/state/jetway/secret. Copy it to the same place on the other machines.
 
 # Calls wait so long for a service that restarts.
 calls: {wait: 10s}

@@ -1,9 +1,6 @@
 # Twelve machines on three floors. The machines of each floor form a ring, and only `hall` connects
 # the floors. So `hall` is a single point of failure, and `jetway plan` finds it.
 
-# The links are not encrypted or authenticated: see deployment.yml.
-insecure: true
-
 # What the people in this building need, also when one link or one machine fails.
 expect:
   - {from: ground-1, to: camera, max_hops: 1, survive: any-one-link}

@@ -171,7 +171,6 @@ std::string deployment_page() {
                        "This file describes a mesh: its machines, their services, and the links "
                        "between them. All machines can have the same file.\n"
                        ".PP\n.EX\n"
-                       "insecure: true        # no encryption: for a trusted network only\n"
                        "machines:\n"
                        "  machine\\-a:\n"
                        "    services: [web]\n"

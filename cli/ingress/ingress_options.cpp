@@ -46,8 +46,10 @@ bool read_ingress(IngressOptions& options, int& exit_code) {
     options.certificate = in_folder(ingress.certificate);
     options.plane = ingress.control_plane;
     options.tracing = daemon::with_stored_mesh_file(*machine, folder).router.tracing;
-    if (!machine->state.empty()) {
-        const daemon::StateFolders state = daemon::state_folders(machine->state, folder);
+    config::MachineConfig own = *machine;
+    own.default_state = daemon::default_state(options.deployment_file, own.name);
+    if (const daemon::StateFolders state = daemon::state_folders(own, folder);
+        !state.wanted().empty()) {
         options.kept_rules = state.path(machine->name + ".ingress");
         if (options.is_own_machine && io::is_missing(options.kept_rules)) {
             // Before 0.2.0, the unit took the host name.

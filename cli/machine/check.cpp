@@ -115,7 +115,8 @@ public:
             problem(machine, *insecure);
         }
         const io::TlsFiles files = daemon::certificate_files(machine, folder_);
-        const bool here = exists(files.certificate) || exists(files.key);
+        const bool here =
+            !machine.security.shares_secret && (exists(files.certificate) || exists(files.key));
         if (here) {
             const auto loaded = daemon::load_certificates(machine, folder_);
             if (!loaded) {

@@ -48,7 +48,8 @@ void add_run(CLI::App& verb, Context& context) {
         ->envname("JETWAY_MACHINE");
     verb.add_option("--socket", options->socket, "the Unix socket for services")->type_name("PATH");
     verb.add_flag("--insecure", options->insecure,
-                  "let other machines connect without encryption or authentication");
+                  "link without the shared secret, and let other machines connect without "
+                  "encryption or authentication");
     verb.add_flag("--map-loopback{" + std::to_string(config::first_loopback_range) + "}",
                   options->map_loopback,
                   "give every machine its own address in 127.77.0.0/16, as `jetway up` does; with "

@@ -11,6 +11,7 @@
 #include "cli/deployment_file.h"
 #include "cli/find_router.h"
 #include "cli/machine/router_group.h"
+#include "cli/map/scratch_folder.h"
 #include "cli/output.h"
 #include "cli/queued_output.h"
 #include "cli/verbs.h"
@@ -130,6 +131,12 @@ public:
           group_(runtime_, json, colour) {}
 
     int run(const std::string& page) {
+        // The routers' secret and their default state last as long as this command.
+        const base::Result<std::string> state = scratch_.make("state");
+        if (!state) {
+            return fail("up", state.error());
+        }
+        ::setenv("STATE_DIRECTORY", state->c_str(), 1);
         const int exit_code = start_all(page) ? attend() : exit_negative;
         group_.stop(grace_);
         return exit_code;
@@ -271,6 +278,7 @@ private:
     std::vector<RouterGroup::Member> ingresses_;
     base::Duration grace_;
     client::Runtime runtime_;
+    ScratchFolder scratch_{runtime_.loop()};
     QueuedOutput output_{runtime_.loop()};
     bool signalled_ = false;
     io::Signals signals_;

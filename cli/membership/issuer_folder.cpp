@@ -68,7 +68,7 @@ base::Result<void> IssuerFolder::read_revocations() {
         return all.error();
     }
     // A folder from a backup lacks the revocations that the router has got from the members.
-    for (const std::string& copy : daemon::state_folders(machine_.state, io::folder_of(file_))
+    for (const std::string& copy : daemon::state_folders(machine_, io::folder_of(file_))
                                        .existing(issuer + ".revocations.json")) {
         const base::Result<std::string> text = io::read_regular_file(copy, copy_bytes_max);
         if (const auto more = text ? config::parse_revocations(*text) : text.error()) {

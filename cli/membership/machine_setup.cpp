@@ -307,8 +307,14 @@ std::optional<CaPlace> find_ca(const std::string& certs, const std::string& file
     }
     const config::MachineConfig machine = with_appointment(own_machine_of(*deployment), file);
     if (!machine.security.complete()) {
-        exit_code =
-            fail_setup({"usage", file + " has no certificates: name the CA's folder with --certs"});
+        exit_code = fail_setup(
+            {"usage",
+             file +
+                 (machine.security.shares_secret
+                      ? " has no certificates, so its machines share one secret, and each can take "
+                        "any name. To keep one out, give the others a new secret, or make the mesh "
+                        "with `jetway init`. If the mesh has a CA, name its folder with --certs"
+                      : " has no certificates: name the CA's folder with --certs")});
         return std::nullopt;
     }
     return CaPlace{ca_folder_of(machine, file), machine.security.issuer, machine.security.lifetime};

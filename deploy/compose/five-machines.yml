@@ -40,6 +40,7 @@ services:
     volumes:
       - ./deployments/five-machines.yml:/etc/jetway/deployment.yml:ro
       - machine-a:/run/jetway
+      - state:/var/lib/jetway
   machine-b:
     <<: *router
     environment: {JETWAY_MACHINE: machine-b}
@@ -47,6 +48,7 @@ services:
     volumes:
       - ./deployments/five-machines.yml:/etc/jetway/deployment.yml:ro
       - machine-b:/run/jetway
+      - state:/var/lib/jetway
   machine-c:
     <<: *router
     environment: {JETWAY_MACHINE: machine-c}
@@ -54,6 +56,7 @@ services:
     volumes:
       - ./deployments/five-machines.yml:/etc/jetway/deployment.yml:ro
       - machine-c:/run/jetway
+      - state:/var/lib/jetway
   machine-d:
     <<: *router
     environment: {JETWAY_MACHINE: machine-d}
@@ -61,6 +64,7 @@ services:
     volumes:
       - ./deployments/five-machines.yml:/etc/jetway/deployment.yml:ro
       - machine-d:/run/jetway
+      - state:/var/lib/jetway
   machine-e:
     <<: *router
     environment: {JETWAY_MACHINE: machine-e}
@@ -68,6 +72,7 @@ services:
     volumes:
       - ./deployments/five-machines.yml:/etc/jetway/deployment.yml:ro
       - machine-e:/run/jetway
+      - state:/var/lib/jetway
 
   work-a:
     <<: *service
@@ -115,6 +120,7 @@ networks:
   link-ea:
 
 volumes:
+  state:  # the secret that the routers share, and a folder for the state of each
   machine-a:
   machine-b:
   machine-c:

@@ -40,6 +40,7 @@ services:
     volumes:
       - ./deployments/line.yml:/etc/jetway/deployment.yml:ro
       - machine-a:/run/jetway
+      - state:/var/lib/jetway
   machine-b:
     <<: *router
     environment: {JETWAY_MACHINE: machine-b}
@@ -47,6 +48,7 @@ services:
     volumes:
       - ./deployments/line.yml:/etc/jetway/deployment.yml:ro
       - machine-b:/run/jetway
+      - state:/var/lib/jetway
   machine-c:
     <<: *router
     environment: {JETWAY_MACHINE: machine-c}
@@ -54,6 +56,7 @@ services:
     volumes:
       - ./deployments/line.yml:/etc/jetway/deployment.yml:ro
       - machine-c:/run/jetway
+      - state:/var/lib/jetway
 
   # Sends a frame to gpu-server on machine-c every two seconds. The answers go to mp4-encoder here.
   pty-server:
@@ -90,6 +93,7 @@ networks:
   link-bc:
 
 volumes:
+  state:  # the secret that the routers share, and a folder for the state of each
   machine-a:
   machine-b:
   machine-c:

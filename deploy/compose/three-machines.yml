@@ -43,18 +43,21 @@ services:
     volumes:
       - ./deployments/three-machines.yml:/etc/jetway/deployment.yml:ro
       - machine-a:/run/jetway
+      - state:/var/lib/jetway
   machine-b:
     <<: *router
     environment: {JETWAY_MACHINE: machine-b}
     volumes:
       - ./deployments/three-machines.yml:/etc/jetway/deployment.yml:ro
       - machine-b:/run/jetway
+      - state:/var/lib/jetway
   machine-c:
     <<: *router
     environment: {JETWAY_MACHINE: machine-c}
     volumes:
       - ./deployments/three-machines.yml:/etc/jetway/deployment.yml:ro
       - machine-c:/run/jetway
+      - state:/var/lib/jetway
 
   # Sends a frame to gpu-server on machine-c every two seconds. The answers go to mp4-encoder here.
   pty-server:
@@ -100,6 +103,7 @@ networks:
   mesh:
 
 volumes:
+  state:  # the secret that the routers share, and a folder for the state of each
   machine-a:
   machine-b:
   machine-c:

@@ -15,9 +15,12 @@ RUN dpkg --status $LIBRARIES >/dev/null 2>&1 \
 RUN groupadd --gid 10001 jetway \
  && useradd --uid 10001 --gid jetway --home-dir /nonexistent --no-create-home --shell /usr/sbin/nologin jetway \
  && install -d -o jetway -g jetway -m 0755 /run/jetway \
+ && install -d -o jetway -g jetway -m 0700 /var/lib/jetway \
  && install -d /etc/jetway
 # The router puts its sockets into /run/jetway, and the tools look for them there.
 ENV XDG_RUNTIME_DIR=/run
+# It keeps its secret and its state here. Give the folder a volume.
+ENV STATE_DIRECTORY=/var/lib/jetway
 USER jetway
 HEALTHCHECK --interval=5s --timeout=3s --start-period=5s --retries=2 CMD ["jetway", "status"]
 ENTRYPOINT ["jetway"]

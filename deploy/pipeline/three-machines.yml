@@ -1,6 +1,4 @@
 # The pipeline on three machines. Each pair has a link, so any one link may fail.
-# The links are not encrypted or authenticated: see ../deployment.yml.
-insecure: true
 
 # Calls wait so long for a service that restarts.
 calls: {wait: 10s}

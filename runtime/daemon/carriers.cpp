@@ -187,8 +187,9 @@ void Carriers::check_link_rules(router::TerminalId id, const io::Stream& stream,
     if (tls_ && !stream.is_trusted_by(*tls_)) {
         router_.reauthenticate(id, "its certificate is from a CA that is no longer trusted here",
                                loop_.now());
-    } else if (plain_listeners_ && !plain_listeners_->contains(listener) && !stream.encrypted() &&
-               !connection->terminal.dialled()) {
+    } else if (!stream.encrypted() && ((tls_ && tls_->is_from_secret()) ||
+                                       (plain_listeners_ && !plain_listeners_->contains(listener) &&
+                                        !connection->terminal.dialled()))) {
         router_.expel(id, "links without TLS are no longer accepted here", loop_.now());
     }
 }

@@ -105,6 +105,7 @@ public:
 
     // Sets the certificates for neighbours that are dialled from now on.
     void set_tls(std::shared_ptr<const io::TlsContext> tls) { tls_ = std::move(tls); }
+    const std::shared_ptr<const io::TlsContext>& tls() const { return tls_; }
     // Ends the connections to other routers that would be refused now: by the CAs of set_tls(), or
     // because they came without TLS. It checks later connections, too, since their handshakes may
     // have begun before. The argument is from plain_link_listeners().

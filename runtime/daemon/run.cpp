@@ -267,6 +267,7 @@ int run(const RunOptions& options) {
     Server::Options wanted;
     wanted.machine = *loaded;
     wanted.socket = *socket;
+    wanted.file = options.file;
     wanted.folder = std::filesystem::path(options.file).parent_path().string();
     wanted.insecure = options.insecure;
     wanted.admin = true;

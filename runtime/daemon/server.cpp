@@ -194,6 +194,11 @@ void Server::carry_out(const router::Router::Effects& effects) {
 }
 
 base::Result<std::unique_ptr<Server>> Server::start(io::Loop& loop, Options options) {
+    options.machine.security.shares_secret &= !options.insecure;
+    options.machine.default_state = default_state(
+        io::refuse_special_file(options.file) && !options.file.empty() ? options.file
+                                                                       : options.socket,
+        options.machine.name);
     const Accounts accounts = look_up_accounts(named_accounts(options.machine));
     if (const base::Result<void> known = look_up_rights(options.machine, accounts); !known) {
         return known.error();
@@ -284,7 +289,7 @@ router::ProcessFigures Server::figures() {
     figures.log_lines_dropped = options_.log_lines_dropped ? options_.log_lines_dropped() : 0;
     figures.configuration = configuration_;
     figures.agent = options_.agent;
-    if (tls_) {
+    if (tls_ && !tls_->is_from_secret()) {
         const std::int64_t expires = tls_->own()->not_after;
         figures.certificate = {
             .expires_unix_ms = 1'000 * expires,
@@ -484,6 +489,8 @@ base::Result<void> Server::apply(config::MachineConfig own, const Accounts& acco
     if (on_shut_down_) {
         return base::Error{"reload", "the router is shutting down"};
     }
+    own.security.shares_secret &= !options_.insecure;
+    own.default_state = own_config_.default_state;
     fit_into_files(own);
     const config::Reload changes = config::compare(own_config_, own);
     if (!changes.problems.empty()) {
@@ -497,7 +504,7 @@ base::Result<void> Server::apply(config::MachineConfig own, const Accounts& acco
     if (const base::Result<void> allowed = check_listeners(fresh); !allowed) {
         return allowed.error();
     }
-    auto tls = load_certificates(fresh, options_.folder);
+    auto tls = load_certificates(fresh, options_.folder, tls_);
     if (!tls) {
         return tls.error();
     }

@@ -48,12 +48,14 @@ public:
         config::MachineConfig machine;
         std::string socket;     // path of the Unix socket; empty: none, also for 9P
         std::string folder;     // of the deployment: relative paths of certificates start there
-        bool insecure = false;  // may listen beyond loopback without TLS
+        bool insecure = false;  // as `insecure: true` in the file
         bool admin = false;     // serves HTTP at the default address
         std::function<void(const base::Report&)> on_report;
         std::function<std::uint64_t()> log_lines_dropped{};  // for the metrics; may be empty
         std::optional<WantedListener> monitor{};             // besides the machine's listeners
         std::map<std::string, std::string> agent{};          // see ProcessFigures
+        std::string
+            file{};  // of the deployment: the default of `state` belongs to it, or else to `socket`
     };
 
     // Opens all listeners or none, but those whose address is not there yet follow later.

@@ -40,7 +40,8 @@ void Server::use_certificates(std::shared_ptr<const io::TlsContext> tls) {
     end_to_end_.set_tls(tls_);
     renewal_.configure(machine.security.issuer, certificate_files(machine, options_.folder), tls_);
     router_.set_revocation_check([tls = tls_](const envelope::Revocation& revocation) {
-        return tls && tls->is_signed_by_ca(revocation.statement, revocation.signature);
+        return tls && !tls->is_from_secret() &&
+               tls->is_signed_by_ca(revocation.statement, revocation.signature);
     });
     router_.set_keys(record_keys(tls_), loop_.now());
     report_validity();
@@ -59,7 +60,10 @@ void Server::configure_issuer() {
 void Server::report_validity() {
     constexpr base::Duration report_interval = std::chrono::hours(24);
     validity_timer_.cancel();
-    if (tls_) {
+    if (tls_ && tls_->is_from_secret()) {
+        report(
+            {base::Report::Level::info, "links are encrypted", {{"secret", tls_->secret_place()}}});
+    } else if (tls_) {
         report(validity(*tls_->own(), unix_seconds(), !options_.machine.security.issuer.empty()));
         if (const auto& ca = tls_->own_ca(); ca && ca_ends_soon(*tls_, unix_seconds())) {
             report(ca_warning(*ca));

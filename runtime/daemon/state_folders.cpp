@@ -1,6 +1,7 @@
 #include "runtime/daemon/state_folders.h"
 
 #include <fcntl.h>
+#include <pwd.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -19,23 +20,41 @@ std::string absolute_path_in(const char* variable) {
     return value != nullptr && *value == '/' ? value : "";
 }
 
-std::string spare_folder_for(const std::string& wanted) {
-    if (const std::string given = absolute_path_in("STATE_DIRECTORY"); !given.empty()) {
-        return given.substr(0, given.find(':'));
-    }
-    std::string state_home = absolute_path_in("XDG_STATE_HOME");
-    if (const std::string home = absolute_path_in("HOME"); state_home.empty() && !home.empty()) {
-        state_home = home + "/.local/state";
-    }
-    // One user can run routers of several meshes.
+std::string state_directory() {
+    const std::string given = absolute_path_in("STATE_DIRECTORY");
+    return given.substr(0, given.find(':'));
+}
+
+// One user can run routers of several meshes.
+std::string folder_for(const std::string& path) {
     std::error_code ignored;
-    const std::string path = std::filesystem::absolute(wanted, ignored).lexically_normal();
-    return state_home.empty() ? std::string()
-                              : state_home + "/jetway/" +
-                                    std::to_string(envelope::first_of_sha256(base::as_bytes(path)));
+    const std::string whole = std::filesystem::absolute(path, ignored).lexically_normal();
+    const std::string home = state_home();
+    return home.empty()
+               ? home
+               : home + "/" + std::to_string(envelope::first_of_sha256(base::as_bytes(whole)));
 }
 
 }  // namespace
+
+std::string state_home() {
+    if (std::string given = state_directory(); !given.empty()) {
+        return given;
+    }
+    if (const std::string given = absolute_path_in("XDG_STATE_HOME"); !given.empty()) {
+        return given + "/jetway";
+    }
+    std::string home = absolute_path_in("HOME");
+    if (const passwd* user = home.empty() ? ::getpwuid(::geteuid()) : nullptr) {
+        home = user->pw_dir;  // systemd gives root's services no HOME
+    }
+    return home.empty() ? home : home + "/.local/state/jetway";
+}
+
+std::string default_state(const std::string& path, const std::string& machine) {
+    const std::string folder = path.empty() ? path : folder_for(path);
+    return folder.empty() ? folder : folder + "/" + machine;
+}
 
 base::Result<void> check_writable(const std::string& folder) {
     std::error_code failed;
@@ -56,7 +75,7 @@ StateFolders::StateFolders(std::string wanted) : wanted_(std::move(wanted)) {
     if (wanted_.empty()) {
         return;
     }
-    spare_ = spare_folder_for(wanted_);
+    spare_ = state_directory().empty() ? folder_for(wanted_) : state_directory();
     if (const base::Result<void> writable = check_writable(wanted_); !writable) {
         why_not_wanted_ = writable.error().detail;
         is_spare_chosen_ = !spare_.empty() && static_cast<bool>(check_writable(spare_));
@@ -84,9 +103,11 @@ std::vector<std::string> StateFolders::existing(const std::string& name) const {
     return files;
 }
 
-StateFolders state_folders(const std::string& state, const std::string& deployment_folder) {
-    return StateFolders(
-        state.empty() ? "" : (std::filesystem::path(deployment_folder) / state).string());
+StateFolders state_folders(const config::MachineConfig& machine,
+                           const std::string& deployment_folder) {
+    return StateFolders(machine.state.empty()
+                            ? machine.default_state
+                            : (std::filesystem::path(deployment_folder) / machine.state).string());
 }
 
 }  // namespace jetway::daemon

@@ -1,13 +1,14 @@
 // StateFolders: finds a folder where the router can keep what must outlive it.
 //
 // The folder of the deployment file may be read-only, as /etc is under systemd. Then files go to a
-// spare one: $STATE_DIRECTORY, or else a folder below $XDG_STATE_HOME/jetway. Nothing is created here.
+// spare one: $STATE_DIRECTORY, or else a folder below state_home(). Nothing is created here.
 #pragma once
 
 #include <string>
 #include <vector>
 
 #include "base/result.h"
+#include "config/deployment.h"
 
 namespace jetway::daemon {
 
@@ -38,7 +39,13 @@ private:
     bool is_spare_chosen_ = false;
 };
 
-// The folders for `state`, whose relative path starts at `deployment_folder`.
-StateFolders state_folders(const std::string& state, const std::string& deployment_folder);
+// $STATE_DIRECTORY, or else `jetway` in $XDG_STATE_HOME or ~/.local/state. Empty without all of them.
+std::string state_home();
+// The machine's folder if the deployment at this path has no `state`. Empty if `path` is.
+std::string default_state(const std::string& path, const std::string& machine);
+
+// The folders for `state`, whose relative path starts at `deployment_folder`, or for its default.
+StateFolders state_folders(const config::MachineConfig& machine,
+                           const std::string& deployment_folder);
 
 }  // namespace jetway::daemon

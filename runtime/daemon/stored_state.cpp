@@ -41,15 +41,18 @@ StoredState::~StoredState() {
 }
 
 void StoredState::configure(const config::MachineConfig& machine, const std::string& folder) {
-    const StateFolders state = state_folders(machine.state, folder);
+    const StateFolders state = state_folders(machine, folder);
     const StateFolders certificates(
         config::needs_certificates(machine)
             ? io::folder_of(certificate_files(machine, folder).certificate)
             : "");
-    can_save_ = (machine.state.empty() ? certificates : state).can_save();
+    // What concerns the CA stays with its certificates, unless the file names a folder.
+    const StateFolders& of_members =
+        machine.state.empty() && !certificates.wanted().empty() ? certificates : state;
+    can_save_ = of_members.can_save();
     router::Router& router = carriers_.router();
     const std::string revocations = machine.name + ".revocations.json";
-    if (revocations_.set_path((machine.state.empty() ? certificates : state).path(revocations))) {
+    if (revocations_.set_path(of_members.path(revocations))) {
         std::set<std::string> paths;
         for (const StateFolders* folders : {&state, &certificates}) {
             std::ranges::copy(folders->existing(revocations), std::inserter(paths, paths.end()));
@@ -63,7 +66,6 @@ void StoredState::configure(const config::MachineConfig& machine, const std::str
         revocations_saved_ = 0;
     }
     const std::string members = machine.name + ".members.json";
-    const StateFolders& of_members = machine.state.empty() ? certificates : state;
     seeds_ = seed_hashes(machine);
     if (members_.set_path(of_members.path(members))) {
         if (const std::vector<std::string> paths = of_members.existing(members); !paths.empty()) {

@@ -52,9 +52,14 @@ private:
 base::Result<Layers> layers_of(const Target& target, Role role, const Security& security) {
     const bool has_reverse_proxy =
         target.scheme == (role == Role::dialler ? Scheme::wss : Scheme::ws);
-    const InnerTls inner = has_reverse_proxy && security.tls ? security.inner_tls : InnerTls::off;
+    // Routers that share a secret have TLS on every link, whatever its scheme.
+    const bool needs_tls =
+        security.inner_tls != InnerTls::off && security.tls && security.tls->is_from_secret();
+    const InnerTls inner = needs_tls && target.scheme == Scheme::ws ? InnerTls::required
+                           : has_reverse_proxy && security.tls      ? security.inner_tls
+                                                                    : InnerTls::off;
     Layers layers;
-    if (target.is_encrypted()) {
+    if (target.is_encrypted() || (needs_tls && !target.is_websocket())) {
         if (!security.tls) {
             return base::Error{"certificate",
                                target.text() + " needs certificates: `jetway certs` makes them"};

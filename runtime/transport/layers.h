@@ -25,7 +25,7 @@ enum class Role : std::uint8_t { dialler, listener };
 
 // TLS inside the WebSocket, between routers. A reverse proxy such as nginx ends the outer TLS, so
 // this is for a dialler with wss:// and a listener with ws://. A dialler that requires it accepts
-// any outer certificate.
+// any outer certificate. It is `off` for all connections but those between routers.
 enum class InnerTls : std::uint8_t { off, offered, required };
 
 // How TLS is used for a connection. Callers get a new one for each connection. So new certificates

@@ -60,10 +60,11 @@ class Running:
     def __init__(self, job):
         self.job, self.began, self.log = job, time.monotonic(), tempfile.TemporaryFile()
         self.reported_at = self.began
+        self.state = tempfile.TemporaryDirectory(prefix="jetway-state-")  # routers keep out of the user's home
         self.process = subprocess.Popen(
             [sys.executable, "-B", HERE / "supervise.py", str(job.timeout), *job.command],
             cwd=job.folder,
-            env={**os.environ, **job.environment},
+            env={**os.environ, "XDG_STATE_HOME": self.state.name, **job.environment},
             stdin=subprocess.DEVNULL,
             stdout=self.log,
             stderr=subprocess.STDOUT,

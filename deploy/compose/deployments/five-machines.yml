@@ -1,6 +1,5 @@
 # Five machines in a ring. Each is linked to two others, so there are two paths between any two.
 
-insecure: true  # only the containers are on these networks
 # Each router listens on all addresses of its container. A container can be on several networks, and
 # its address can change when it leaves a network and joins it again.
 machines:

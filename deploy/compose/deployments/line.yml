@@ -1,6 +1,5 @@
 # Three machines in a line: machine-a and machine-c share no network, and reach each other through machine-b.
 
-insecure: true  # only the containers are on these networks
 # Each router listens on all addresses of its container. A container can be on several networks, and
 # its address can change when it leaves a network and joins it again.
 machines:

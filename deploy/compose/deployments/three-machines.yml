@@ -1,8 +1,6 @@
 # The three machines of ../../deployment.yml. Here they use the host names that
 # ../three-machines.yml gives them.
 
-# The links are not encrypted or authenticated: only the containers are on this network.
-insecure: true
 # Each router listens on all addresses of its container. A container can be on several networks, and
 # its address can change when it leaves a network and joins it again.
 machines:

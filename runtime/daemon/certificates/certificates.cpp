@@ -3,6 +3,7 @@
 #include <filesystem>
 
 #include "protocols/enrollment/validity.h"
+#include "runtime/daemon/certificates/mesh_secret.h"
 #include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
@@ -68,7 +69,11 @@ io::TlsFiles certificate_files(const config::MachineConfig& machine, const std::
 }
 
 base::Result<std::shared_ptr<const io::TlsContext>> load_certificates(
-    const config::MachineConfig& machine, const std::string& folder) {
+    const config::MachineConfig& machine, const std::string& folder,
+    const std::shared_ptr<const io::TlsContext>& present) {
+    if (config::needs_secret(machine)) {
+        return certificates_of_secret(machine.name, present);
+    }
     if (!config::needs_certificates(machine)) {
         return std::shared_ptr<const io::TlsContext>();
     }

@@ -16,10 +16,12 @@ namespace jetway::daemon {
 // deployment.
 io::TlsFiles certificate_files(const config::MachineConfig& machine, const std::string& folder);
 
+// They come from files, or from the mesh's secret, and then may be `present` again.
 // Null for a machine that uses no TLS. Error `certificate`: a file can't be used, or the
 // certificate belongs to another machine. Blocking.
 base::Result<std::shared_ptr<const io::TlsContext>> load_certificates(
-    const config::MachineConfig& machine, const std::string& folder);
+    const config::MachineConfig& machine, const std::string& folder,
+    const std::shared_ptr<const io::TlsContext>& present = nullptr);
 
 // Reports how long the certificate is valid: as a warning if it expires within 14 days, as an error
 // if it isn't valid at `now` (in seconds since 1970).

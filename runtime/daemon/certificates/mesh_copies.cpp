@@ -30,7 +30,7 @@ MeshCopies read_mesh_copies(const config::MachineConfig& machine, const std::str
         return copies;
     }
     const io::TlsFiles files = certificate_files(machine, folder);
-    const StateFolders state = state_folders(machine.state, folder);
+    const StateFolders state = state_folders(machine, folder);
     const StateFolders certificates(io::folder_of(files.certificate));
     const std::string name = machine.name + ".mesh.json";
     copies.own_path = (machine.state.empty() ? certificates : state).path(name);

@@ -310,7 +310,7 @@ void Discovery::probe(const discovery::Probe& probe) {
     const transport::Target target = target_of(*address);
     const auto slot = probes_.emplace(probe.address, nullptr);
     slot->second = std::make_unique<Introduction>(
-        carriers_.loop(), target, tls_, router::our_hello(carriers_.router().options()),
+        carriers_.loop(), target, carriers_.tls(), router::our_hello(carriers_.router().options()),
         [this, probe, target, slot,
          began = carriers_.loop().now()](const base::Result<Introduction::Met>& met) {
             if (met ? carriers_.loop().now() - began >= Carriers::dial_timeout

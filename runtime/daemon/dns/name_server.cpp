@@ -53,19 +53,19 @@ bool is_own_dns_listener(const config::NamesConfig& config, const config::Addres
 }
 
 Doors::Files door_files(const config::MachineConfig& machine, const std::string& folder) {
-    if (machine.state.empty()) {
+    const StateFolders state = state_folders(machine, folder);
+    if (state.wanted().empty()) {
         return {};
     }
-    const StateFolders state = state_folders(machine.state, folder);
     const std::vector<std::string> earlier = state.existing("doors");
     // Doors tries again until a file that is in the folder's way has gone.
     const base::Result<void> writable = check_writable(state.wanted());
     const bool is_blocked = !writable && writable.error().code == "ENOTDIR";
     // Earlier releases started a relative path at / if the deployment was in the working directory.
     return {.current = is_blocked ? state.wanted() + "/doors" : state.path("doors"),
-            .legacy = !earlier.empty() ? earlier.front()
-                      : folder.empty() ? "/" + machine.state + "/doors"
-                                       : ""};
+            .legacy = !earlier.empty()                           ? earlier.front()
+                      : folder.empty() && !machine.state.empty() ? "/" + machine.state + "/doors"
+                                                                 : ""};
 }
 
 base::Report listening_for_dns(const std::string& at) {
@@ -135,7 +135,7 @@ base::Result<void> NameServer::update(const config::MachineConfig& machine,
     discovers_ = !machine.seeds.empty() || !machine.etcd.empty() || !machine.containers.empty() ||
                  (machine.links.empty() && !machine.listen.empty());
     responder_.set_options(options_of(fresh));
-    configure_domains_ = [this, own = machine, state = state_folders(machine.state, folder)] {
+    configure_domains_ = [this, own = machine, state = state_folders(machine, folder)] {
         domains_.configure(own, state);
     };
     configure_domains_();

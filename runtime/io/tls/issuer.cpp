@@ -201,20 +201,43 @@ Issuer::~Issuer() = default;
 Issuer::Issuer(Issuer&&) noexcept = default;
 Issuer& Issuer::operator=(Issuer&&) noexcept = default;
 
-base::Result<Issuer> Issuer::make(const Request& request) {
-    Issuer made;
-    made.native_->key = new_key();
-    EVP_PKEY* key = made.native_->key.get();
+base::Result<void> Issuer::certify_itself(const Request& request) {
+    EVP_PKEY* key = native_->key.get();
     OwnedX509 x509 = begin(request, key, nullptr);
     add_extension(x509.get(), x509.get(), NID_basic_constraints, "critical,CA:TRUE,pathlen:0");
     add_extension(x509.get(), x509.get(), NID_key_usage, "critical,keyCertSign,cRLSign");
     add_extension(x509.get(), x509.get(), NID_subject_key_identifier, "hash");
-    if (X509_sign(x509.get(), key, EVP_sha256()) == 0) {
+    if (X509_sign(x509.get(), key, nullptr) == 0) {
         return failed("OpenSSL can't sign");
     }
-    made.native_->x509 = std::move(x509);
-    made.pem_ = pem_of(made.native_->x509.get(), key);
-    return made;
+    native_->x509 = std::move(x509);
+    pem_ = pem_of(native_->x509.get(), key);
+    return {};
+}
+
+base::Result<Issuer> Issuer::make(const Request& request) {
+    Issuer made;
+    made.native_->key = new_key();
+    const base::Result<void> done = made.certify_itself(request);
+    return done ? base::Result<Issuer>(std::move(made)) : done.error();
+}
+
+// These numbers are part of the protocol: docs/protocol.md, "The shared secret".
+base::Result<Issuer> Issuer::derive(const std::string& secret, const Request& request) {
+    constexpr std::uint64_t cost = 16'384;
+    constexpr std::uint64_t block_size = 8;
+    const base::ByteView salt = base::as_bytes("jetway.secret/1");
+    std::array<unsigned char, 32> seed{};
+    Issuer made;
+    if (EVP_PBE_scrypt(secret.data(), secret.size(), salt.data(), salt.size(), cost, block_size, 1,
+                       0, seed.data(), seed.size()) == 1) {
+        made.native_->key.reset(
+            EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, nullptr, seed.data(), seed.size()));
+    }
+    const base::Result<void> done =
+        made.native_->key ? made.certify_itself(request)
+                          : failed("OpenSSL can't derive a key by scrypt and Ed25519");
+    return done ? base::Result<Issuer>(std::move(made)) : done.error();
 }
 
 base::Result<Issuer> Issuer::load(const Issued& pem) {

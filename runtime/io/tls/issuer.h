@@ -1,5 +1,5 @@
 // Issuer: a certificate authority (CA). It makes its own key and certificate,
-// and signs the certificates of machines. All keys are EC P-256.
+// and signs the certificates of machines. New keys are EC P-256.
 #pragma once
 
 #include <cstdint>
@@ -50,6 +50,8 @@ public:
 
     // Makes a new CA, which can't sign other CAs. `request` has no names and no addresses.
     static base::Result<Issuer> make(const Request& request);
+    // The same, but its key follows from the secret, by a function that is slow on purpose.
+    static base::Result<Issuer> derive(const std::string& secret, const Request& request);
     // Error `certificate`: it isn't the certificate of a CA, or the key is missing or doesn't fit.
     static base::Result<Issuer> load(const Issued& pem);
     ~Issuer();
@@ -76,6 +78,7 @@ public:
 private:
     struct Native;
     Issuer();
+    base::Result<void> certify_itself(const Request& request);
     base::Result<std::string> certify(const Request& request, evp_pkey_st& key) const;
 
     Issued pem_;

@@ -150,6 +150,15 @@ base::Result<std::shared_ptr<const TlsContext>> TlsContext::load(const TlsFiles&
     return std::shared_ptr<const TlsContext>(std::move(made));
 }
 
+base::Result<std::shared_ptr<const TlsContext>> TlsContext::of_secret(
+    const std::string& ca, const std::string& certificate, const std::string& key,
+    std::string place) {
+    TlsContext keys;
+    keys.key_text_ = key;
+    keys.secret_place_ = std::move(place);
+    return keys.renewed(certificate, ca);
+}
+
 std::shared_ptr<const TlsContext> TlsContext::without_trust() {
     static const std::shared_ptr<const TlsContext> context(new TlsContext());
     return context;
@@ -266,6 +275,7 @@ base::Result<std::shared_ptr<const TlsContext>> TlsContext::renewed(const std::s
                                                                     const std::string& cas) const {
     std::shared_ptr<TlsContext> made(new TlsContext());
     made->key_text_ = key_text_;
+    made->secret_place_ = secret_place_;
     const TlsFiles names{"the CA's file", "the issuer's answer", "this machine's key"};
     base::Result<void> done = made->trust_text(cas.empty() ? ca_text_ : cas, names.ca);
     done = done ? made->show_text(certificate, names) : done;

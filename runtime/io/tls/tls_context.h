@@ -35,6 +35,13 @@ public:
     // The same key with another certificate, which is PEM. It reads no file. Without `cas`, it trusts the same CAs.
     base::Result<std::shared_ptr<const TlsContext>> renewed(const std::string& certificate,
                                                             const std::string& cas = {}) const;
+    // For routers that share a secret. The first three are PEM, and `place` is where the secret is.
+    static base::Result<std::shared_ptr<const TlsContext>> of_secret(const std::string& ca,
+                                                                     const std::string& certificate,
+                                                                     const std::string& key,
+                                                                     std::string place);
+    bool is_from_secret() const { return !secret_place_.empty(); }
+    const std::string& secret_place() const { return secret_place_; }
     const std::string& key_text() const { return key_text_; }
     const std::string& certificate_text() const { return certificate_text_; }
     // For clients that accept any certificate, and have none.
@@ -81,6 +88,7 @@ private:
     std::string ca_text_;
     std::string key_text_;
     std::string certificate_text_;
+    std::string secret_place_;
     std::vector<x509_st*> cas_;  // in the order of their file, and owned
 };
 

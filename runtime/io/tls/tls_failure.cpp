@@ -52,7 +52,39 @@ std::string facts_of(const std::optional<Certificate>& own, std::int64_t now) {
            date_of(own->not_after);
 }
 
+bool is_of_other_ca(int verify_error) {
+    return verify_error == X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT ||
+           verify_error == X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY ||
+           verify_error == X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE ||
+           verify_error == X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT ||
+           verify_error == X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN ||
+           verify_error == X509_V_ERR_CERT_SIGNATURE_FAILURE;
+}
+
+bool is_not_tls(int reason) {
+    return reason == SSL_R_WRONG_VERSION_NUMBER || reason == SSL_R_UNKNOWN_PROTOCOL ||
+           reason == SSL_R_HTTP_REQUEST || reason == SSL_R_HTTPS_PROXY_REQUEST ||
+           reason == SSL_R_PACKET_LENGTH_TOO_LONG;
+}
+
 }  // namespace
+
+std::optional<base::Error> other_secret(const std::optional<RefusedCertificate>& refused,
+                                        unsigned long error, const std::string& place) {
+    const int reason = ERR_GET_REASON(error);
+    if (refused ? is_of_other_ca(refused->error) : reason == SSL_R_TLSV1_ALERT_UNKNOWN_CA) {
+        return certificate_error(
+            "the two routers have different secrets. This one's is in " + place +
+            ": if the other machine is yours, copy it to the place that the log there names, and "
+            "restart that router");
+    }
+    if (is_not_tls(reason)) {
+        return base::Error{"tls",
+                           "what came is not TLS. If that is a router, its file has `insecure`, "
+                           "or it is older than 0.7.0: give all routers the same kind of file"};
+    }
+    return std::nullopt;
+}
 
 base::Error refused_by_us(const RefusedCertificate& refused, const std::string& expected) {
     const Certificate& shown = refused.certificate;
@@ -62,6 +94,13 @@ base::Error refused_by_us(const RefusedCertificate& refused, const std::string& 
     const auto invalid = [&whose](const std::string& how) {
         return certificate_error(whose + how, base::Cause::of(base::cause::invalid_certificate));
     };
+    if (is_of_other_ca(refused.error)) {
+        return certificate_error(
+            whose +
+            " was not made by our CA: if the machine is yours, `jetway invite` it. Without an "
+            "issuer, make those of all machines with the same `jetway certs`, or add the "
+            "intermediate CAs to its file");
+    }
     switch (refused.error) {
         case X509_V_ERR_CERT_HAS_EXPIRED:
             return invalid(
@@ -83,18 +122,6 @@ base::Error refused_by_us(const RefusedCertificate& refused, const std::string& 
                                          " was expected there: is the address right?",
                                      base::Cause::of(base::cause::wrong_certificate,
                                                      shown.names.empty() ? "" : shown.names[0]));
-        case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
-        case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
-        case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
-        case X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT:
-        case X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
-        case X509_V_ERR_CERT_SIGNATURE_FAILURE:
-            return certificate_error(
-                whose +
-                " was not made by our CA: if the machine is yours, `jetway invite` it. Without an "
-                "issuer, make "
-                "those of all machines with "
-                "the same `jetway certs`, or add the intermediate CAs to its file");
         case X509_V_ERR_INVALID_PURPOSE:
             return invalid(
                 " has the wrong key usage: a router needs both serverAuth and clientAuth");
@@ -106,6 +133,9 @@ base::Error refused_by_us(const RefusedCertificate& refused, const std::string& 
 base::Error tls_failure(unsigned long error, const std::optional<Certificate>& own,
                         std::int64_t now) {
     const std::string facts = facts_of(own, now);
+    if (is_not_tls(ERR_GET_REASON(error))) {
+        return {"tls", "what came is not TLS: is the scheme of the address right?"};
+    }
     switch (ERR_GET_REASON(error)) {
         case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
             return certificate_error(
@@ -136,12 +166,6 @@ base::Error tls_failure(unsigned long error, const std::optional<Certificate>& o
         case SSL_R_UNSUPPORTED_PROTOCOL:
         case SSL_R_VERSION_TOO_LOW:
             return {"tls", "no version of TLS in common: expected 1.2 or 1.3"};
-        case SSL_R_WRONG_VERSION_NUMBER:
-        case SSL_R_UNKNOWN_PROTOCOL:
-        case SSL_R_HTTP_REQUEST:
-        case SSL_R_HTTPS_PROXY_REQUEST:
-        case SSL_R_PACKET_LENGTH_TOO_LONG:
-            return {"tls", "what came is not TLS: is the scheme of the address right?"};
         case SSL_R_NO_SHARED_CIPHER:
             return {"tls", "no cipher in common"};
         case SSL_R_UNEXPECTED_EOF_WHILE_READING:

@@ -184,11 +184,14 @@ bool TlsStream::is_trusted_by(const TlsContext& context) const {
 }
 
 base::Error TlsStream::failure(int status) {
-    if (refused_) {
-        return refused_by_us(*refused_, expected_);
-    }
     const unsigned long error = status == SSL_ERROR_SSL ? ERR_peek_error() : 0;
-    return tls_failure(error, context_->own(), now_in_seconds());
+    if (context_->is_from_secret()) {
+        if (const auto why = other_secret(refused_, error, context_->secret_place())) {
+            return *why;
+        }
+    }
+    return refused_ ? refused_by_us(*refused_, expected_)
+                    : tls_failure(error, context_->own(), now_in_seconds());
 }
 
 void TlsStream::handshake() {

@@ -86,7 +86,8 @@ def routers(bench, count=1, scheme="tcp", top=None, jetway=None, wrapper=(), **m
     `top` has more settings for all of them. An argument with the name of a machine has more for that one.
     """
     names, ports = "abcd"[:count], free_ports(2 * count)
-    deployment = {"machines": {}, "limits": {"terminals": 10_000}, **(top or {})}
+    deployment = {"machines": {}, "insecure": scheme in ("tcp", "ws"), "limits": {"terminals": 10_000},
+                  **(top or {})}
     for index, name in enumerate(names):
         terminals = [{"name": "programs", "type": "local", "address": tcp(ports[index])}]
         if index + 1 < count:
