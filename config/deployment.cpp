@@ -10,6 +10,7 @@
 #include "config/machine.h"
 #include "config/settings.h"
 #include "config/start_warnings.h"
+#include "config/variables.h"
 #include "config/warnings.h"
 #include "config/yaml_text.h"
 #include "envelope/address.h"
@@ -453,9 +454,11 @@ Checked parse_deployment(std::string_view text) {
         parse_yaml(text, problems, MergedKeys::in_place, SurrogatePairs::allowed);
     if (!root) {
         checked.problems = problems.take();
+        explain_variables(text, checked.problems);
         return checked;
     }
     remove_extension_keys(*root);
+    refuse_variables(*root, problems);
     const Section section(*root, "a map with `machines`", problems);
     check_settings_keys(section, "file");
     MachineConfig defaults;

@@ -6,6 +6,7 @@
 #include "config/access.h"
 #include "config/machine.h"
 #include "config/settings.h"
+#include "config/variables.h"
 #include "config/yaml_text.h"
 #include "envelope/mesh_document.h"
 
@@ -203,6 +204,18 @@ CheckedMeshFile parse_mesh_file(std::string_view text, MergedKeys merged_keys) {
     }
     checked.file.warnings = problems.take_warnings();
     checked.problems = problems.take();
+    return checked;
+}
+
+CheckedMeshFile parse_new_mesh_file(std::string_view text) {
+    CheckedMeshFile checked = parse_mesh_file(text);
+    Problems problems;
+    if (std::optional<YamlNode> root =
+            checked.problems.empty() ? parse_yaml(text, problems) : std::nullopt) {
+        remove_extension_keys(*root);
+        refuse_variables(*root, problems);
+        checked.problems = problems.take();
+    }
     return checked;
 }
 

@@ -44,6 +44,9 @@ struct CheckedMeshFile {
 CheckedMeshFile parse_mesh_file(std::string_view text,
                                 MergedKeys merged_keys = MergedKeys::in_place);
 
+// The same for a file that isn't signed yet. It also refuses variables, which a signed one may have.
+CheckedMeshFile parse_new_mesh_file(std::string_view text);
+
 // Says what a router of 0.2.0 reads differently in this file. Empty if there is nothing.
 std::string changed_reading_of(std::string_view text);
 

@@ -125,9 +125,8 @@ std::vector<Setting> make_settings() {
         setting("names.domain", Domain{}, FIELD(names.domain),
                 "The domain of the services: `db` is `db.mesh.internal`."),
         setting("names.domains", Names{}, FIELD(names.domains),
-                "Services may have a `domain` of their own below these, and always below `local`, "
-                "`internal`, "
-                "`lan`, `home.arpa`, `test` and `example`, which nobody has on the Internet."),
+                "Any member may give a service a [`domain`](streams.md#domains) below these, "
+                "even one that hides a host."),
         setting("names.doors", AddressRange{}, FIELD(names.doors),
                 "The virtual IPs of services on this machine. It needs root."),
         setting("names.answer", Choice{"doors", "endpoints"}, FIELD(names.endpoints),

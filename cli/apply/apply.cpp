@@ -262,7 +262,7 @@ int apply_mesh_file(const ApplyOptions& options) {
         complain("can't read the file: " + text.error().detail);
         return exit_invalid;
     }
-    if (const auto checked = config::parse_mesh_file(*text); !checked.problems.empty()) {
+    if (const auto checked = config::parse_new_mesh_file(*text); !checked.problems.empty()) {
         print_problems(checked.problems, options.mesh_file, "");
         return exit_invalid;
     }

@@ -89,14 +89,6 @@ int run_ingress(const IngressOptions& options) {
     }
     // Whoever reaches its sockets reaches the mesh with our rights.
     std::filesystem::permissions(site.folder, std::filesystem::perms::owner_all);
-    // https:// sorts last. If it is there, http:// only redirects.
-    std::string address;
-    for (const envelope::InstanceAddress& listener : site.listen) {
-        address = std::max(address, listener.text());
-    }
-    if (const auto kept = io::write_file(ingress_address_file(site.folder), address, 0600); !kept) {
-        return fail("the folder for HAProxy", kept.error());
-    }
     ingress::RunOptions run;
     run.site = std::move(site);
     if (!options.plane.empty()) {

@@ -14,10 +14,6 @@ namespace jetway::cli {
 inline std::string default_ingress_folder() {
     return default_directory() + "/ingress";
 }
-// Where HAProxy takes requests, for `jetway explain --http`.
-inline std::string ingress_address_file(const std::string& folder) {
-    return folder + "/address";
-}
 
 struct IngressOptions {
     std::string file;  // the routing file, or the deployment file if there is a `machine`

@@ -13,6 +13,7 @@
 #include "faces/console/text.h"
 #include "faces/ingress/changes.h"
 #include "faces/ingress/explain.h"
+#include "faces/ingress/haproxy.h"
 #include "runtime/client/control.h"
 #include "runtime/daemon/http_call.h"
 #include "runtime/io/files/file.h"
@@ -54,16 +55,13 @@ base::Result<daemon::HttpCall::Request> question_for(const std::string& folder,
     if (!path.starts_with('/') || path.find_first_of(" \r\n") != std::string::npos) {
         return base::Error{"usage", "expected a request such as 'GET /news', not " + request};
     }
-    const base::Result<std::string> text = io::read_file(ingress_address_file(folder), 1024);
-    const auto at = envelope::parse_instance_address(text ? *text : "");
-    if (!at) {
+    const std::string socket = ingress::Site{.folder = folder, .listen = {}}.debug();
+    if (std::error_code failed; !std::filesystem::exists(socket, failed)) {
         return base::Error{"no-router", "this user finds no ingress in the folder " + folder +
                                             ". Name its --folder, or use sudo for the system's"};
     }
-    const std::string host = at->host == "0.0.0.0" ? "127.0.0.1" : at->host;
     daemon::HttpCall::Request question{
-        .server = io::Endpoint::tcp(host, at->port),
-        .tls = at->scheme == envelope::InstanceAddress::Scheme::https,
+        .server = io::Endpoint::unix_socket(socket),
         .message = {.host = "localhost", .path = "/debug/explain" + path, .fields = {}}};
     for (const std::string& header : headers) {
         const std::size_t end = header.find_first_of(":=");
@@ -71,10 +69,9 @@ base::Result<daemon::HttpCall::Request> question_for(const std::string& folder,
             return base::Error{"usage", "expected a header such as 'Name: value', not " + header};
         }
         const std::string name = header.substr(0, end);
-        const auto is = [&](const char* other) { return ::strcasecmp(name.c_str(), other) == 0; };
-        if (is("host")) {
+        if (::strcasecmp(name.c_str(), "host") == 0) {
             question.message.host = header.substr(end + 1);
-        } else if (!is("x-forwarded-for") && !is("forwarded")) {  // they would hide /debug
+        } else {
             question.message.fields.emplace_back(name, header.substr(end + 1));
         }
     }

@@ -255,7 +255,7 @@ int check(const CheckOptions& options) {
         return check_routing(options, *text);
     }
     print_problems(checked.problems, options.file, "");
-    if (const auto shared = config::parse_mesh_file(*text);
+    if (const auto shared = config::parse_new_mesh_file(*text);
         !shared.file.access.empty() && shared.problems.empty()) {
         complain("if this file is for all machines, check it with `jetway apply --dry-run`");
     }

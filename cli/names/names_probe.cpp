@@ -2,7 +2,6 @@
 
 #include <functional>
 #include <optional>
-#include <sstream>
 
 #include "runtime/client/runtime.h"
 #include "runtime/daemon/dns/dns_exchange.h"
@@ -29,22 +28,10 @@ bool retry_until(const std::function<bool()>& succeeds) {
     return false;
 }
 
-// A query for the A record, with recursion desired (RFC 1035, section 4.1).
-base::Bytes address_query(const std::string& name) {
-    base::Bytes message{0, 0, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0};
-    std::istringstream labels(name);
-    for (std::string label; std::getline(labels, label, '.');) {
-        message.push_back(static_cast<std::uint8_t>(label.size()));
-        base::append(message, base::as_bytes(label));
-    }
-    base::append(message, base::Bytes{0, 0, 1, 0, 1});
-    return message;
-}
-
 RouterDns ask_router_dns(const config::NamesConfig& config) {
     constexpr std::uint8_t recursion_available = 0x80;  // in the fourth byte
     constexpr std::uint8_t authoritative = 0x04;        // in the third
-    const base::Bytes message = address_query("ns." + config.domain);
+    const base::Bytes message = names::address_query("ns." + config.domain);
     const std::optional<names::Query> query = names::read_query(message);
     if (!query) {
         return RouterDns::silent;
@@ -81,7 +68,7 @@ DnsSample resample(const std::string& resolv_conf, const DnsSample& sample,
     forwarder.set_servers(servers);
     for (const auto& entry : sample) {
         names::Code& code = answers[entry.first] = names::Code::failed;
-        const base::Bytes message = address_query(entry.first);
+        const base::Bytes message = names::address_query(entry.first);
         if (const std::optional<names::Query> query = names::read_query(message)) {
             ++pending;
             forwarder.ask({.query = *query, .message = message, .over_tcp = true},

@@ -16,6 +16,7 @@ namespace jetway::ingress {
 namespace {
 
 constexpr std::string_view state_key = "@state";
+constexpr std::string_view public_state_key = "@public";
 // The answer of /debug/config lists the keys only if there are few.
 constexpr std::size_t longest_state = 8'000;
 
@@ -49,6 +50,10 @@ defaults watching from usual
     option abortonclose
 
 frontend ingress from watching
+    # Only who can open the folder may look into the rules. An address proves nothing: behind a
+    # balancer, every client has a private one.
+    acl owner so_name -m str debug
+    tcp-request connection set-src ipv4(127.0.0.1) if owner
     # At a listener for IPv6, a client with IPv4 has a mapped address.
     tcp-request connection set-var(sess.client) src,regsub(^::ffff:,)
     tcp-request connection track-sc2 var(sess.client),ipmask(32,64) table clients
@@ -63,14 +68,10 @@ constexpr std::string_view after_log_format = R"(}'
     http-request set-var(txn.method) method,concat()
     http-request set-var(txn.logged) path,bytes(0,800)
 
-    # Only who is near may look into the rules. Behind another proxy, everybody seems to be near.
-    acl near src 127.0.0.0/8 10.0.0.0/8 172.16.0.0/12 192.168.0.0/16 ::1 fc00::/7
-    acl far req.hdr(x-forwarded-for) -m found
-    acl far req.hdr(forwarded) -m found
-    http-request set-var(txn.near) bool(true) if near !far
+    http-request return status 404 if owner ! { path_beg /debug/ }
 
     # /debug/explain/PATH says what would happen to PATH.
-    http-request set-var(txn.explain) bool(true) if { path_beg /debug/explain/ } { var(txn.near) -m found }
+    http-request set-var(txn.explain) bool(true) if { path_beg /debug/explain/ } owner
     http-request replace-path /debug/explain(/.*) \1 if { var(txn.explain) -m found }
 
     # One spelling for each path, so that no rule can be avoided.
@@ -98,8 +99,9 @@ constexpr std::string_view after_tracing =
     http-request set-header X-Forwarded-Host %[req.fhdr(host)] if { req.fhdr(host) -m found }
 
     # What Jetway itself answers.
-    http-request return status 200 content-type application/json lf-string "%[str(@state),map(routes.map)]" if { path /debug/config } { var(txn.near) -m found }
-    http-request use-service prometheus-exporter if { path /debug/metrics } { var(txn.near) -m found }
+    http-request return status 200 content-type application/json lf-string "%[str(@state),map(routes.map)]" if { path /debug/config } owner
+    http-request return status 200 content-type application/json lf-string "%[str(@public),map(routes.map)]" if { path /debug/config }
+    http-request use-service prometheus-exporter if { path /debug/metrics } owner
     http-request return status 200 content-type text/plain string "ready\n" if { path /readyz }
 
     http-request set-var(txn.host) req.fhdr(host),host_only,lower,rtrim(.)
@@ -151,7 +153,7 @@ backend services from usual
 // If there is a way in by HTTPS, those by HTTP only lead there.
 std::string listeners(const Site& site) {
     using Scheme = envelope::InstanceAddress::Scheme;
-    std::string text;
+    std::string text = "    bind " + quote("unix@" + site.debug()) + " name debug mode 600\n";
     std::string port;
     for (const envelope::InstanceAddress& address : site.listen) {
         const bool encrypted = address.scheme == Scheme::https;
@@ -166,7 +168,7 @@ std::string listeners(const Site& site) {
         text += "    # Certificates: " +
                 std::to_string(services::instance_id("", site.certificate_state)) +
                 "\n    http-request redirect location https://%[req.fhdr(host),host_only]" +
-                (port == " " ? "" : port) + "%[pathq] code 308 unless { ssl_fc }\n";
+                (port == " " ? "" : port) + "%[pathq] code 308 unless { ssl_fc } or owner\n";
     }
     return text;
 }
@@ -349,6 +351,9 @@ std::vector<std::string> haproxy_map(const Routing& routing, const std::string& 
     const std::string whole = envelope::write_json(with_keys);
     lines.push_back(std::string(state_key) + " " +
                     (whole.size() <= longest_state ? whole : envelope::write_json(state)) + "\n");
+    lines.push_back(std::string(public_state_key) + " " +
+                    envelope::write_json({{"version", routing.version}, {"loaded", loaded}}) +
+                    "\n");
     for (const auto& [key, placement] : routing.keys) {
         lines.push_back(key + " " + row(routing, placement, true) + "\n");
     }

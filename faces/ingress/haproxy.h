@@ -27,6 +27,7 @@ struct Site {
     tracing::Options tracing{};
 
     std::string messages() const { return folder + "/messages.sock"; }  // for /svc
+    std::string debug() const { return folder + "/debug.sock"; }        // for /debug
     std::string spans() const { return folder + "/spans.sock"; }
 };
 

@@ -6,6 +6,7 @@
 #include "base/spelling.h"
 #include "base/units.h"
 #include "config/section.h"
+#include "config/variables.h"
 #include "config/yaml_text.h"
 #include "envelope/address.h"
 #include "faces/ingress/conditions.h"
@@ -447,6 +448,7 @@ std::optional<Routing> parse_routing(std::string_view text, config::Problems& pr
         return std::nullopt;
     }
     config::remove_extension_keys(*root);
+    config::refuse_variables(*root, problems);
     Routing routing;
     const Section section(*root, "a map with `routes`, or with `keys`, `default` and `placements`",
                           problems);

@@ -360,6 +360,13 @@ base::Bytes name_data(std::string_view name) {
     return data;
 }
 
+base::Bytes address_query(std::string_view name) {
+    base::Bytes message{0, 0, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0};
+    base::append(message, name_data(name));
+    base::append(message, base::Bytes{0, 1, 0, 1});
+    return message;
+}
+
 base::Bytes srv_data(std::uint16_t weight, std::uint16_t port, std::string_view target) {
     base::Bytes data;
     append_be(data, std::uint16_t{0});  // all have the same priority

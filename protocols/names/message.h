@@ -54,6 +54,9 @@ struct Query {
 // Returns nothing for a message that must not be answered, such as an answer.
 std::optional<Query> read_query(base::ByteView message);
 
+// A query for the A record, with recursion desired (RFC 1035, section 4.1).
+base::Bytes address_query(std::string_view name);
+
 struct Record {
     std::string name;
     Type type = Type::a;

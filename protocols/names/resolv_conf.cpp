@@ -80,7 +80,7 @@ std::string resolver_settings(const ResolverSetup& before, const std::string& do
     }
     std::erase_if(search.values,
                   [&](const std::string& one) { return one == "." || lower_case(one) == domain; });
-    search.values.insert(search.values.begin(), domain);
+    search.values.push_back(domain);
     return search.line() + others;
 }
 

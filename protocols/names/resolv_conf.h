@@ -20,8 +20,9 @@ std::vector<std::string> name_servers(std::string_view resolv_conf);
 // The domains that the resolver appends to names, as the file writes them.
 std::vector<std::string> search_domains(const ResolverSetup& setup);
 
-// The lines `search`, `options` and `sortlist`, with `domain` first in the search list. The option
-// `rotate` is left out, because only the first server knows `domain`.
+// The lines `search`, `options` and `sortlist`. `domain` comes last in the search list, so that no
+// service hides a host's short name. The option `rotate` is left out, because only the first server
+// knows `domain`.
 std::string resolver_settings(const ResolverSetup& before, const std::string& domain);
 
 }  // namespace jetway::names

@@ -153,6 +153,8 @@ public:
         router_.note(report, loop_.now());
         on_report_(report);
     }
+    // Only logs it. Other machines can read the events, but not the log.
+    void log(const base::Report& report) { on_report_(report); }
 
     router::Router& router() { return router_; }
     io::Loop& loop() { return loop_; }

@@ -82,13 +82,20 @@ InstanceProbes::~InstanceProbes() {
     carriers_.on_probe({});
 }
 
-// A command that checks an instance. Its last line says what is wrong.
+// A command that checks an instance. Its last line says what is wrong. That may be a secret, and all
+// members see the reason of a failure, so the line goes only into the log.
 class InstanceProbes::Command {
 public:
-    Command(io::Loop& loop, const Probe& probe, Done done)
-        : check_(probe.check), done_(std::move(done)), limit_(loop, [this] {
-              finish(base::Error{"command", process_ ? "the command took too long" : last_});
+    Command(InstanceProbes& owner, const Probe& probe, Done done)
+        : owner_(owner),
+          instance_(probe.service, probe.address.text()),
+          check_(probe.check),
+          done_(std::move(done)),
+          limit_(owner.carriers_.loop(), [this] {
+              finish(base::Error{
+                  "command", process_ ? "the command took too long" : "the command didn't start"});
           }) {
+        io::Loop& loop = owner.carriers_.loop();
         io::SpawnOptions spawn;
         spawn.args = {"/bin/sh", "-c", probe.check.what};
         spawn.environment = {{"JETWAY_SERVICE", probe.service},
@@ -111,21 +118,37 @@ private:
     void on_exit(int status, int signal) {
         const std::string how =
             signal != 0 ? "the signal " + std::to_string(signal) : std::to_string(status);
-        finish(judge_status(
-            check_, signal == 0 ? static_cast<unsigned>(status) : 0, status == 0 && signal == 0,
-            {"command", "the command ended with " + how + (last_.empty() ? "" : ": " + last_)}));
+        finish(judge_status(check_, signal == 0 ? static_cast<unsigned>(status) : 0,
+                            status == 0 && signal == 0,
+                            {"command", "the command ended with " + how}));
     }
-    void finish(const ProbeResult& result) {
+    void finish(ProbeResult result) {
+        if (!result && !last_.empty()) {
+            owner_.log_output(instance_, last_);
+            result = base::Error{"command", result.error().detail + ": see its router's log"};
+        }
         const Done done = std::move(done_);
         done(result);
     }
 
+    InstanceProbes& owner_;
+    InstanceKey instance_;
     services::Check check_;
     Done done_;
     std::string last_;
     std::unique_ptr<io::Process> process_;
     io::Timer limit_;
 };
+
+void InstanceProbes::log_output(const InstanceKey& instance, const std::string& line) {
+    const auto& [service, address] = instance;
+    const base::Report report{base::Report::Level::warning,
+                              "check failed",
+                              {{"service", service}, {"address", address}, {"output", line}}};
+    if (const auto due = outputs_.note(service + " " + address, report, carriers_.loop().now())) {
+        carriers_.log(*due);
+    }
+}
 
 void InstanceProbes::begin(const Probe& probe) {
     if (probe.address.speaks_ninep() && probe.check.kind == services::Check::Kind::tcp) {
@@ -170,7 +193,7 @@ std::shared_ptr<const void> InstanceProbes::run(const Probe& probe, const Done& 
     const services::Check& check = probe.check;
     const envelope::InstanceAddress address = checked_address(probe.address, check);
     if (check.kind == Kind::command) {
-        return std::make_shared<Command>(loop, probe, done);
+        return std::make_shared<Command>(*this, probe, done);
     }
     const services::ConfiguredService* listed =
         carriers_.router().services().configured(probe.service);

@@ -5,6 +5,7 @@
 #include <map>
 #include <memory>
 
+#include "base/failure_log.h"
 #include "faces/mounts/mount.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/io/sockets/dialler.h"
@@ -41,12 +42,14 @@ private:
     void begin(const Probe& probe);
     void run_and_tell(const Probe& probe);
     void confirm_standby(Probe probe);
+    void log_output(const services::InstanceKey& instance, const std::string& line);
     std::shared_ptr<const void> run(const Probe& probe, const Done& done);
 
     Carriers& carriers_;
     mounts::Mounts& mounts_;
     std::map<services::InstanceKey, std::shared_ptr<const void>> running_;
     std::vector<Probe> for_mounts_;  // until the next turn: Mounts may not know them yet
+    base::FailureLog outputs_;
     io::Timer timer_;                // makes the router announce what it was told
 };
 

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/plain_text.h"
+#include "config/variables.h"
 #include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
@@ -86,6 +87,9 @@ Result<std::string> token_in(const std::string& path) {
     *text = base::trimmed_text(*text);
     if (text->empty() || text->find('\n') != std::string::npos) {
         return Error{"config", "token_file: " + path + " must have one line, with the token"};
+    }
+    if (const std::string problem = config::variable_problem(*text); !problem.empty()) {
+        return Error{"config", "token_file: " + path + ": " + problem};
     }
     return text;
 }

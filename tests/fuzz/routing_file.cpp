@@ -61,7 +61,8 @@ void check_keys(const Routing& routing) {
             keys.insert(key);
         }
     }
-    ensure(keys.size() == routing.keys.size() + 2, "the map has each key, the default and a state");
+    ensure(keys.size() == routing.keys.size() + 3,
+           "the map has each key, the default and two states");
 }
 
 }  // namespace

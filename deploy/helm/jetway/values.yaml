@@ -18,10 +18,11 @@ strictReady: false
 #   db:
 #     port: 5432
 #     service: db@office      # optional: the destination in the mesh, if it has another name
-#     from: [{podSelector: {matchLabels: {app: shop}}}]      # optional: the peers of the NetworkPolicy
+#     from: [{podSelector: {matchLabels: {app: shop}}}]      # optional: who may connect, in place of this namespace
 imports: {}
 
-# With a NetworkPolicy, only the peers in `from` reach an import, and only those in `metricsFrom` read the metrics.
+# A NetworkPolicy always guards the imports. By default, the pods of this namespace reach them, and all pods read the metrics.
+# With `enabled`, only the peers in `from` reach an import, and only those in `metricsFrom` read the metrics.
 networkPolicy: {enabled: false, metricsFrom: []}
 
 # A pod that stops accepts connections for `delaySeconds`, until every node has removed it from its Services.

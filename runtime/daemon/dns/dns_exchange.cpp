@@ -32,7 +32,7 @@ DnsExchange::DnsExchange(io::Loop& loop, io::Endpoint server, DnsRequest request
         return;
     }
     udp_ = std::move(*udp);
-    deadline_.set(loop.now() + timeout);
+    deadline_.set(loop.now() + request_.timeout);
     send_datagram();
 }
 
@@ -59,8 +59,9 @@ void DnsExchange::on_datagram(base::ByteView message) {
 
 void DnsExchange::ask_over_tcp() {
     if (request_.over_tcp && dialler_ == nullptr) {
-        dialler_ = std::make_unique<io::Dialler>(
-            loop_, server_, timeout, [this](auto stream) { on_connected(std::move(stream)); });
+        dialler_ =
+            std::make_unique<io::Dialler>(loop_, server_, request_.timeout,
+                                          [this](auto stream) { on_connected(std::move(stream)); });
     }
 }
 

@@ -22,6 +22,8 @@ struct DnsRequest {
     names::Query query;
     base::Bytes message;  // as the client sent it
     bool over_tcp = false;
+    // For each server. By default, glibc waits 5 s for each of two attempts.
+    base::Duration timeout = std::chrono::seconds(10);
 };
 
 struct DnsReply {
@@ -31,8 +33,6 @@ struct DnsReply {
 
 class DnsExchange final : private io::StreamHandler {
 public:
-    // By default, glibc waits 5 s for each of two attempts.
-    static constexpr base::Duration timeout = std::chrono::seconds(10);
     using Done = std::function<void(DnsReply)>;
 
     // `on_done` is called once, never from the constructor, and may destroy this object.

@@ -1,7 +1,6 @@
 #include "runtime/daemon/dns/name_server.h"
 
 #include <algorithm>
-#include <array>
 #include <filesystem>
 #include <set>
 #include <utility>
@@ -30,6 +29,19 @@ names::Options options_of(const config::NamesConfig& config) {
         options.server = base::parse_ipv4(config.listen.front().host).value_or(options.server);
     }
     return options;
+}
+
+names::LanNames::Settings lan_settings_of(const config::MachineConfig& machine) {
+    names::LanNames::Settings settings{.mesh_domain = names::lower_case(machine.names.domain)};
+    for (const std::string& parent : machine.names.domains) {
+        settings.parents.push_back(names::lower_case(parent));
+    }
+    if (machine.listed_domains != nullptr) {
+        for (const auto& [domain, service] : *machine.listed_domains) {
+            settings.listed.insert(domain);
+        }
+    }
+    return settings;
 }
 
 base::Result<std::vector<io::Endpoint>> upstream_servers(const config::NamesConfig& config) {
@@ -135,6 +147,7 @@ base::Result<void> NameServer::update(const config::MachineConfig& machine,
     discovers_ = !machine.seeds.empty() || !machine.etcd.empty() || !machine.containers.empty() ||
                  (machine.links.empty() && !machine.listen.empty());
     responder_.set_options(options_of(fresh));
+    lan_.configure(lan_settings_of(machine));
     configure_domains_ = [this, own = machine, state = state_folders(machine, folder)] {
         domains_.configure(own, state);
     };
@@ -288,16 +301,26 @@ void NameServer::ask(base::ByteView message, bool over_tcp, const Reply& reply) 
         return;
     }
     domains_.follow_table();
-    const std::size_t room = over_tcp ? longest_answer : query->longest;
     resolved_upstream_.update(config_, forwarder_, carriers_.loop().now());
+    DnsRequest request{*query, {message.begin(), message.end()}, over_tcp};
+    if (forwarder_.has_servers() && !forwarder_.is_full() && may_hide_host(query->name)) {
+        ask_upstream_about(query->name, [this, request, reply] { respond(request, reply); });
+    } else {
+        respond(std::move(request), reply);
+    }
+}
+
+void NameServer::respond(DnsRequest request, const Reply& reply) {
+    const names::Query query = request.query;
+    const std::size_t room = request.over_tcp ? longest_answer : query.longest;
     const bool recursive = forwarder_.has_servers();
-    const auto answer = [=, query = *query](const names::Answer& what) {
+    const auto answer = [=](const names::Answer& what) {
         reply(names::write_answer(query, what, room, recursive));
     };
-    if (query->problem != names::Code::ok) {
-        answer({.code = query->problem});
-    } else if (responder_.owns(query->name)) {
-        answer(responder_.ask(*query));
+    if (query.problem != names::Code::ok) {
+        answer({.code = query.problem});
+    } else if (responder_.owns(query.name) && !(recursive && may_hide_host(query.name))) {
+        answer(responder_.ask(query));
     } else if (!recursive) {
         answer({.code = names::Code::refused});
     } else if (forwarder_.is_full()) {
@@ -309,8 +332,8 @@ void NameServer::ask(base::ByteView message, bool over_tcp, const Reply& reply) 
         answer({.code = names::Code::failed});
     } else {
         // It may be the domain of a service that this router has not heard of yet.
-        const bool may_appear = !is_complete() && may_be_ours(query->name);
-        forwarder_.ask({*query, {message.begin(), message.end()}, over_tcp}, [=](DnsReply found) {
+        const bool may_appear = !is_complete() && may_be_ours(query.name);
+        forwarder_.ask(std::move(request), [=](DnsReply found) {
             if (found.message.empty() || (may_appear && found.code == names::Code::unknown_name)) {
                 answer({.code = names::Code::failed});
             } else if (found.message.size() > room) {
@@ -322,12 +345,76 @@ void NameServer::ask(base::ByteView message, bool over_tcp, const Reply& reply) 
     }
 }
 
+bool NameServer::may_hide_host(const std::string& name) const {
+    return lan_.use_of(name) == names::LanNames::Use::if_free && responder_.owns(name) &&
+           names::is_valid_name(name) && !lan_.is_free(name, carriers_.loop().now());
+}
+
+// It always asks for an IPv4 address, since some servers deny a name that only lacks another type.
+void NameServer::ask_upstream_about(const std::string& name, std::function<void()> on_done) {
+    const base::Bytes message = names::address_query(name);
+    forwarder_.ask({.query = *names::read_query(message),
+                    .message = message,
+                    .timeout = names::LanNames::answer_timeout},
+                   [this, name, done = std::move(on_done)](const DnsReply& found) {
+                       lan_.on_answer(name, found.code, carriers_.loop().now());
+                       done();
+                   });
+}
+
+std::shared_ptr<const void> NameServer::prepare(const std::string& host,
+                                                std::function<void()> on_done) {
+    domains_.follow_table();
+    resolved_upstream_.update(config_, forwarder_, carriers_.loop().now());
+    const std::string name = responder_.qualified(host);
+    if (!may_hide_host(name) || (forwarder_.has_servers() && forwarder_.is_full())) {
+        return nullptr;
+    }
+    if (forwarder_.has_servers()) {
+        const auto waiter = std::make_shared<std::function<void()>>(std::move(on_done));
+        ask_upstream_about(name, [weak = std::weak_ptr(waiter)] {
+            if (const auto done = weak.lock()) {
+                (*done)();
+            }
+        });
+        return waiter;
+    }
+    // The machine's resolver may get its answer from this router, or from another one here.
+    const auto is_of_mesh = [this](const io::SocketAddress& address) {
+        const std::string found = address.endpoint().host;
+        const std::optional<std::uint32_t> ipv4 = io::Steering::ipv4_of(found);
+        const std::optional<io::Ipv6> ipv6 = io::parse_ipv6(found);
+        return (config_.endpoints && !config_.listen.empty()) ||
+               (ipv4 && base::parse_ipv4_range(config_.doors)->has(*ipv4) &&
+                (!ipv6 || ipv6 == io::Steering::ipv6_of(*ipv4)));
+    };
+    return std::make_shared<io::Lookup>(
+        carriers_.loop(), io::Endpoint::tcp(name, 0),
+        [this, name, is_of_mesh, done = std::move(on_done)](const io::Lookup::Found& found) {
+            const bool has_failed = !found && found.error().code != "EAI_NONAME";
+            const bool is_taken = found && std::ranges::none_of(*found, is_of_mesh);
+            lan_.on_answer(name,
+                           has_failed ? names::Code::failed
+                           : is_taken ? names::Code::ok
+                                      : names::Code::unknown_name,
+                           carriers_.loop().now());
+            done();
+        },
+        names::LanNames::answer_timeout);
+}
+
 base::Result<std::string> NameServer::resolve(const std::string& host) {
     if (const std::string* destination = doors_ ? doors_->destination_at(host) : nullptr) {
         return *destination;
     }
     domains_.follow_table();
     const std::string name = responder_.qualified(host);
+    if (may_hide_host(name)) {
+        return base::Error{"forbidden",
+                           host +
+                               " is a host outside the mesh: add it to no_proxy, or to "
+                               "names.domains for the service with this domain"};
+    }
     if (std::string destination = responder_.destination_at(name); !destination.empty()) {
         return destination;
     }
@@ -357,17 +444,8 @@ bool NameServer::is_complete() const {
            (!discovers_ && std::all_of(links.begin(), links.end(), has_announced));
 }
 
-// Whoever may set a policy anywhere in the mesh can give a service a domain. It must not be one of
-// somebody else's on the Internet.
 bool NameServer::may_be_ours(std::string_view domain) const {
-    constexpr std::array<std::string_view, 6> nobodys = {"local",     "internal", "lan",
-                                                         "home.arpa", "test",     "example"};
-    const auto is_below = [domain](std::string_view parent) {
-        const std::string lower = names::lower_case(parent);
-        return domain == lower || names::is_subdomain(domain, lower);
-    };
-    return std::any_of(nobodys.begin(), nobodys.end(), is_below) ||
-           std::any_of(config_.domains.begin(), config_.domains.end(), is_below);
+    return lan_.use_of(domain) != names::LanNames::Use::never;
 }
 
 std::vector<std::string> NameServer::claimants_of(std::string_view domain) const {
@@ -402,6 +480,10 @@ std::vector<std::string> NameServer::clashes() {
         const std::string& domain = service.policy->domain;
         if (!domain.empty() && may_be_ours(domain)) {
             check(domain, service.name);
+        } else if (!domain.empty()) {
+            found.insert("the DNS name " + domain + " doesn't lead to service " + service.name +
+                         ", because it could hide a host outside the mesh: add it to "
+                         "`names.domains`, or choose a domain below `local`, `test` or `example`");
         }
         if (service.streams) {  // no other has an address
             check(names::lower_case(service.name) + suffix, service.name);

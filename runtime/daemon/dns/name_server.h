@@ -1,6 +1,7 @@
 // NameServer: answers DNS questions over UDP and TCP. protocols/names/responder.h says what the names in the
 // mesh's domain stand for. All other names are asked of the servers in `names.upstream`, or of
-// those that the machine had without the router (resolv_file.h, resolved_upstream.h).
+// those that the machine had without the router (resolv_file.h, resolved_upstream.h). Those servers
+// also come before a domain that a member has chosen (protocols/names/lan_names.h).
 //
 // Every few minutes it looks up a name as the programs of this machine do. If that question doesn't
 // come here, an event says so.
@@ -17,6 +18,7 @@
 
 #include "base/failure_log.h"
 #include "config/deployment.h"
+#include "protocols/names/lan_names.h"
 #include "protocols/names/responder.h"
 #include "runtime/daemon/clients.h"
 #include "runtime/daemon/dns/dns_connection.h"
@@ -50,6 +52,9 @@ public:
     // `service` or `service@machine` for a name or a virtual IP. It needs no listener. Errors:
     // `forbidden` for a host outside the mesh, `no-route`, and `starting` while it may still appear.
     base::Result<std::string> resolve(const std::string& host);
+    // Call it before resolve(). Returns null if that can answer at once. Otherwise it asks whether the
+    // LAN has the name, and calls `on_done` in a later turn, unless the result is destroyed first.
+    std::shared_ptr<const void> prepare(const std::string& host, std::function<void()> on_done);
 
     router::ProcessFigures::Clients clients() const { return clients_.counters(); }
     void on_domains_changed() { domains_.follow_soon(); }
@@ -68,6 +73,10 @@ private:
     void accept(std::unique_ptr<io::Stream> client);
     // Answers a question, now or later; with nothing if the message is no question.
     void ask(base::ByteView message, bool over_tcp, const Reply& reply);
+    void respond(DnsRequest request, const Reply& reply);
+    // True if a service wants the name as its domain, but the LAN may have it.
+    bool may_hide_host(const std::string& name) const;
+    void ask_upstream_about(const std::string& name, std::function<void()> on_done);
 
     void check_setup();
     void follow_resolv_conf();
@@ -98,6 +107,7 @@ private:
     names::ServiceIndex index_;
     std::pair<std::uint64_t, std::size_t> index_version_{};  // of the route table
     base::FailureLog failures_;
+    names::LanNames lan_;
     names::Responder responder_;
     DomainKeeper domains_;
     std::vector<std::string> clashes_;

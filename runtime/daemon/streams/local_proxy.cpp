@@ -43,8 +43,16 @@ private:
         if (socket_->busy()) {  // only a broken socket doesn't take the first two bytes
             finish();
         } else if (session_->target()) {
-            connect();
+            resolve();
         }
+    }
+
+    void resolve() {
+        lookup_ = proxy_.names_.prepare(session_->target()->host, [this] {
+            socket_->start_reading();
+            connect();
+        });
+        lookup_ ? socket_->stop_reading() : connect();
     }
 
     void connect() {
@@ -70,6 +78,7 @@ private:
 
     void finish() {
         socket_ = nullptr;
+        lookup_ = nullptr;
         deadline_.cancel();
         proxy_.handshakes_.remove(this);
     }
@@ -80,6 +89,7 @@ private:
     router::Arrival who_;
     std::string owner_;
     base::Instant since_;
+    std::shared_ptr<const void> lookup_;  // while the LAN is asked about the target
     io::Timer deadline_;
 };
 

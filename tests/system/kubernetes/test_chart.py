@@ -30,12 +30,14 @@ class Chart(unittest.TestCase):
             released = yaml.safe_load((ROOT / "tests/system/compat" / release / "values.yaml").read_text())
             del released["image"]
             self.assertEqual(self.objects(**released), self.objects(), release)
+            imports = {"imports": {"db": {"port": 1}}}
+            self.assertEqual(self.objects(**released | imports), self.objects(**imports), release)
 
     def test_values_stay_text(self) -> None:
         text = 'a"\n---\nkind: {{ .Chart }} # $(HOME)'
         made = self.objects(check=text, podAnnotations={"no": text}, token={"secret": "007", "key": "null"},
                             imports={"no": {"port": 1, "service": "1e3"}}, ipv6=True)
-        self.assertCountEqual(made, ["Deployment", "Service", "PodDisruptionBudget"])
+        self.assertCountEqual(made, ["Deployment", "Service", "PodDisruptionBudget", "NetworkPolicy"])
         pod = made["Deployment"]["spec"]["template"]
         self.assertEqual(pod["spec"]["containers"][0]["args"][-2:],
                          ["--check=" + text.replace("$", "$$"), "--forward=[::]:10000=1e3"])
@@ -64,12 +66,19 @@ class Chart(unittest.TestCase):
             ({"imports": {"My_db": {"port": 1}}}, "My_db"),
             ({"imports": {"db": {"port": 70000}}}, "port"),
             ({"exports": {"web": {"address": "web:80"}}}, "address"),
-            ({"imports": {"db": {"port": 1, "from": []}}}, "networkPolicy.enabled"),
         ):
             with self.subTest(values):
                 done = render(values)
                 self.assertNotEqual(done.returncode, 0)
                 self.assertIn(words, done.stderr)
+
+    def test_by_default_only_the_own_namespace_reaches_an_import(self) -> None:
+        others = [{"namespaceSelector": {}}]
+        for more, peers in ({}, [[{"podSelector": {}}]]), ({"from": others}, [others]), ({"from": []}, []):
+            made = self.objects(imports={"db": {"port": 1, **more}})
+            ports = [{"port": made["Service"]["spec"]["ports"][0]["targetPort"]}]
+            self.assertEqual(made["NetworkPolicy"]["spec"]["ingress"],
+                             [{"ports": [{"port": "metrics"}]}, *({"from": one, "ports": ports} for one in peers)])
 
     def test_the_network_policy_opens_only_ports_that_have_peers(self) -> None:
         peers = [{"podSelector": {"matchLabels": {"app": "shop"}}}]

@@ -102,6 +102,14 @@ class Ingress(TestCase):
         seen = json.loads(text) if text.startswith(b"{") else {"text": text.decode()}
         return answer.status, answer.headers, seen
 
+    def debug(self, path, key=None):
+        """What the ingress tells its owner."""
+        with contextlib.closing(http.client.HTTPConnection("localhost")) as connection:
+            connection.sock = socket.socket(socket.AF_UNIX)
+            connection.sock.settimeout(10)
+            connection.sock.connect(str(self.folder / "debug.sock"))
+            return self.ask(key, "/debug" + path, connection=connection)[2]
+
     def where(self, *arguments, **headers):
         _, answer, seen = self.ask(*arguments, **headers)
         self.assertEqual(seen.get("cell"), answer["X-Routed-To"])
@@ -125,13 +133,20 @@ class Ingress(TestCase):
         self.assertEqual(headers["X-Request-Id"], "request-12345")
         self.assertRegex(sent["traceparent"], "^00-[0-9a-f]{32}-[0-9a-f]{16}-00$")
         self.assertEqual(self.ask("visa", "/a/../../b//./c")[2]["path"], "/b/c")
-        # Behind another proxy, nobody may look into the rules.
-        self.assertEqual(self.ask("visa", "/debug/config")[2]["version"], "2")
-        self.assertIn('haproxy_backend_http_requests_total{proxy="to:visa"}', self.ask("visa", "/debug/metrics")[2]["text"])
-        self.assertEqual(self.ask("visa", "/debug/config", X_Forwarded_For="6.6.6.6")[2]["cell"], "visa")
         log = {line["requestId"]: line for line in map(json.loads, filter(lambda line: line.startswith("{"),
                                                                           self.ingress.text().splitlines()))}
         self.assertEqual(log["request-12345"]["routedTo"], "visa")
+
+    def test_only_the_owner_looks_into_the_rules(self):
+        self.start()
+        whole = self.debug("/config")
+        self.assertEqual(whole["keys"], self.rules["keys"])
+        self.assertIn('haproxy_backend_http_requests_total{proxy="to:visa"}', self.debug("/metrics")["text"])
+        # A client on loopback may be another account, or a balancer.
+        for headers in {}, {"X_Forwarded_For": "6.6.6.6"}:
+            self.assertEqual(self.ask(None, "/debug/config", **headers)[2], {"version": "2", "loaded": whole["loaded"]})
+        for path in "/debug/metrics", "/debug/explain/x":
+            self.assertEqual(self.ask("visa", path)[2]["path"], path)
 
     def test_rules_limits_and_breakers(self):
         placements = self.rules["placements"]
@@ -143,7 +158,7 @@ class Ingress(TestCase):
         self.assertEqual(self.where("acme", "/api"), ("tier2", "rule"))
         self.assertEqual(self.where("acme", "/api/x"), ("tier2", "rule"))
         self.assertEqual(self.where("acme", "/apix"), ("tier1", "tier"))
-        explained = self.ask("acme", "/debug/explain/api/x")[2]
+        explained = self.debug("/explain/api/x", "acme")
         self.assertEqual((explained["routedTo"], explained["reason"], explained["rule"]), ("tier2", "rule", "rule-tier1-1"))
         explain = ("explain", "--folder", self.folder, "--http", "GET /api/../x")
         done = run_jetway(*explain, "--header", "X-Routing-Key: acme", "--header", "X-Beta: yes")
@@ -386,8 +401,8 @@ machines:
         self.rules["keys"].update({f"key-{number}": "visa" for number in range(100_000)})
         self.change()
         self.assertEqual(self.where("key-99999"), ("visa", "dedicated"))
-        status, _, config = self.ask(path="/debug/config")
-        self.assertEqual((status, config["version"], config["keyCount"]), (200, self.rules["version"], 100_003))
+        config = self.debug("/config")
+        self.assertEqual((config["version"], config["keyCount"]), (self.rules["version"], 100_003))
 
     def push(self, address, rules):
         """Is a control plane that sends `rules`, whatever they are. Returns the two texts of the ingress."""

@@ -1,16 +1,22 @@
 {{- /* A rule with an empty `from` would admit everybody, so a port without peers gets no rule. */}}
+{{- $isStrict := .Values.networkPolicy.enabled }}
 {{- $rules := list }}
-{{- with .Values.networkPolicy.metricsFrom }}
-  {{- $rules = append $rules (dict "from" . "ports" (list (dict "port" "metrics"))) }}
+{{- $metrics := list (dict "port" "metrics") }}
+{{- if .Values.networkPolicy.metricsFrom }}
+  {{- $rules = append $rules (dict "from" .Values.networkPolicy.metricsFrom "ports" $metrics) }}
+{{- else if not $isStrict }}
+  {{- $rules = append $rules (dict "ports" $metrics) }}
 {{- end }}
-{{- $isLimited := not (empty $rules) }}
 {{- range $name, $import := .Values.imports }}
-  {{- $isLimited = or $isLimited (hasKey $import "from") }}
-  {{- with $import.from }}
+  {{- $peers := $import.from }}
+  {{- if not (or $isStrict (hasKey $import "from")) }}
+    {{- $peers = list (dict "podSelector" dict) }}
+  {{- end }}
+  {{- with $peers }}
     {{- $rules = append $rules (dict "from" . "ports" (list (dict "port" (include "jetway.port" $name)))) }}
   {{- end }}
 {{- end }}
-{{- if .Values.networkPolicy.enabled }}
+{{- if or $isStrict .Values.imports .Values.networkPolicy.metricsFrom }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -21,6 +27,4 @@ spec:
     matchLabels: {{ include "jetway.labels" . }}
   policyTypes: [Ingress]
   ingress: {{ toJson $rules }}
-{{- else if $isLimited }}
-  {{- fail "`from` and `metricsFrom` limit nothing without a NetworkPolicy: set networkPolicy.enabled" }}
 {{- end }}

@@ -11,7 +11,7 @@ import dns.opcode
 import dns.query
 import dns.rcode
 import dns.rrset
-from tests.fixtures.harness import SLOW, TestCase, free_addresses, until
+from tests.fixtures.harness import SLOW, TestCase, free_addresses, run_jetway, until
 
 TIMEOUT = 10 * SLOW
 
@@ -32,9 +32,10 @@ def response(asked, addresses=1, code=dns.rcode.NOERROR, flags=0):
 
 class Forwarding(TestCase):
     def start(self, more=""):
-        ((self.host, (self.port, *self.upstreams)),) = free_addresses(1, ports=3)
+        ((self.host, (self.port, self.proxy, *self.upstreams)),) = free_addresses(1, ports=4)
         servers = [f"{self.host}:{port}" for port in self.upstreams]
-        names = f"{{listen: ['{self.host}:{self.port}'], upstream: {servers}, answer: endpoints}}"
+        names = f"{{listen: ['{self.host}:{self.port}'], upstream: {servers}, answer: endpoints, "
+        names += f"proxy: '{self.host}:{self.proxy}'}}"
         self.file = self.world.write("d.yml", f"machines: {{a: {{names: {names}, {more}}}}}")
         self.router = self.world.router(self.file, "a").ready()
 
@@ -69,6 +70,43 @@ class Forwarding(TestCase):
         self.upstream(0, lambda asked: (code := codes[asked.question[0].name[0]]) and response(asked, 0, code))
         for label in codes:
             self.assertTrue(self.ask(query(label.decode())).answer, label)
+
+    def claim(self, domain):
+        """Gives a service the domain by command, as any member can."""
+        self.router.ask("register", service="files", address=f"tcp://{self.host}:{self.port}", check="off")
+        self.router.ask("policy", service="files", policy=f"domain={domain}")
+        until(lambda: domain in str(self.router.ask("policy")), what="the domain")
+
+    def leads_to_service(self, name):
+        """In DNS, and at the proxy."""
+        with socket.create_connection((self.host, self.proxy), TIMEOUT) as client:
+            client.sendall(f"CONNECT {name}:{self.port} HTTP/1.1\r\nHost: {name}\r\n\r\n".encode())
+            status = client.makefile().readline().split()[1]
+        return "machine=a" in str(self.ask(query(name, "TXT"))), status == "200"
+
+    def test_a_members_domain_hides_no_name_of_the_lan(self):
+        self.start()
+        codes = {"nas.local.": dns.rcode.NOERROR, "failing.local.": dns.rcode.SERVFAIL}
+        self.upstream(0, lambda asked: response(asked, 0, codes.get(str(asked.question[0].name), dns.rcode.NXDOMAIN)))
+        for name, is_free in ("web.local", True), ("failing.local", True), ("nas.local", False), ("off.lan", False):
+            self.claim(name)
+            self.assertEqual(self.leads_to_service(name), (is_free, is_free), name)
+        self.assertIn("off.lan doesn't lead to service files", run_jetway("doctor", socket=self.router.socket).stdout)
+        codes["nas.local."] = dns.rcode.SERVFAIL
+        self.claim("nas.local")
+        self.assertEqual(self.leads_to_service("nas.local"), (False, False))
+
+    def test_a_members_domain_works_while_the_lan_is_silent(self):
+        self.start()
+        self.upstream(0, lambda asked: None)
+        self.claim("web.local")
+        self.assertTrue(self.ask(query("web.local", "TXT")).answer)
+
+    def test_a_domain_of_the_file_comes_before_the_lan(self):
+        self.start("services: [{name: files, domain: nas.lan}]")
+        self.upstream(0, response)
+        self.claim("nas.lan")
+        self.assertEqual(self.leads_to_service("nas.lan"), (True, True))
 
     def test_nxdomain_is_final(self):
         self.start()

@@ -191,7 +191,7 @@ class Setup(TestCase):
         for _ in range(2):
             self.names("--apply")
             self.assertEqual(resolv.read_text().splitlines()[-2:],
-                             ["search mesh.internal corp.example", "options edns0"])
+                             ["search corp.example mesh.internal", "options edns0"])
 
     def test_without_a_server_the_router_is_one(self):
         self.system("127.0.0.1:8600")

@@ -184,6 +184,18 @@ class ResolvConf(TestCase):
         self.names("--apply")
         self.assertNotIn(FIRST, self.resolv.read_text())
 
+    def test_a_proxy_without_upstream_servers_asks_the_machines_resolver(self) -> None:
+        self.resolv.write_text("nameserver 127.0.0.9\n")
+        hosts = self.world.write("hosts", "192.0.2.10 nas.local\n127.192.0.9 door.local\n")
+        file = self.world.write("d.yml", "names: {proxy: 1080}\nmachines: {a: {}}")
+        with_hosts = [*self.inside, "unshare", "--mount", "sh", "-c", f'mount --bind {hosts} /etc/hosts && exec "$@"', "-"]
+        router = self.world.router(file, "a", wrapper=with_hosts).ready()
+        router.ask("register", service="files", address="http://127.0.0.1:1", check="off")
+        for name, status in ("nas.local", "403"), ("door.local", "503"), ("web.local", "503"):
+            router.ask("policy", service="files", policy=f"domain={name}")
+            curl = [*self.inside, "curl", "-si", "--noproxy", "", "--proxy", "127.0.0.1:1080", f"http://{name}/"]
+            self.assertEqual(subprocess.check_output(curl, text=True, timeout=30).split()[1], status, name)
+
     def test_a_new_search_domain_is_protected_without_a_reload(self) -> None:
         self.resolv.write_text(FIRST)
         file = self.world.write("d.yml", """\

@@ -78,7 +78,7 @@ machines:
             self.start(f"      - {{name: web, address: 'https://127.0.0.1:{web.server_port}', check: {{https}}}}\n")
             self.becomes("up", "")
 
-    def test_a_command_decides_by_its_status_and_says_why(self):
+    def test_a_command_decides_by_its_status_and_only_the_log_has_its_output(self):
         flag = self.world.folder / "ready"
         self.start(f"""      - name: web
         address: unix:///nowhere.sock
@@ -87,7 +87,10 @@ machines:
         address: unix:///nowhere.sock
         check: {{command: 'sleep 1000 & wait'}}
 """)
-        self.becomes("unhealthy", "the command ended with 3: web at unix:///nowhere.sock has no flag")
+        self.becomes("unhealthy", "the command ended with 3: see its router's log")
+        until(lambda: "web at unix:///nowhere.sock has no flag" in self.router.text(), what="the output in the log")
+        for verb in "services", "events", "status", "doctor":
+            self.assertNotIn("has no flag", run_jetway(verb, "--json", socket=self.router.socket).stdout, verb)
         self.becomes("unhealthy", "the command took too long", "slow")
         flag.touch()
         self.becomes("up", "")

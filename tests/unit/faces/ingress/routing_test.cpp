@@ -243,7 +243,7 @@ TEST_SUITE("ingress.haproxy") {
             routing.keys["key-" + std::to_string(i)] = "visa";
         }
         const std::vector<std::string> map = haproxy_map(routing, "now");
-        CHECK(map.size() == 100'004);
+        CHECK(map.size() == 100'005);
         CHECK(map.front().size() < 10'000);
         CHECK(map.front().find("\"keyCount\":100002") != std::string::npos);
     }
