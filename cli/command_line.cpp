@@ -37,7 +37,7 @@ const char* const main_footer =
     "  jetway request gpu-server 'hello'\n"
     "  jetway send gpu-server 'frame 1' --reply-to display-server\n"
     "  sudo jetway init --address hub.example:9001\n"
-    "  sudo jetway invite laptop\n"
+    "  sudo jetway invite laptop --call '*'\n"
     "  sudo jetway join TOKEN\n"
     "  JETWAY_JOIN_TOKEN=TOKEN jetway agent -- python3 worker.py\n"
     "  jetway map encode videos --out done\n"

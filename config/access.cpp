@@ -18,16 +18,6 @@ bool valid_rule_entry(std::string_view entry) {
            envelope::valid_role(envelope::role_of_entry(entry));
 }
 
-// True if both have a `*`, and some name matches both.
-bool patterns_overlap(std::string_view a, std::string_view b) {
-    if (a.find('*') == std::string_view::npos || b.find('*') == std::string_view::npos) {
-        return false;
-    }
-    const std::size_t head = std::min(a.find('*'), b.find('*'));
-    const std::size_t tail = std::min(a.size() - a.rfind('*'), b.size() - b.rfind('*')) - 1;
-    return a.starts_with(b.substr(0, head)) && a.ends_with(b.substr(b.size() - tail));
-}
-
 // The texts before the first `*` of some patterns. Two patterns can only overlap if one of these
 // texts begins with the other.
 class PatternHeads {
@@ -91,6 +81,15 @@ std::vector<std::size_t> rule_order(const std::vector<YamlNode>& keys, Problems&
 }
 
 }  // namespace
+
+bool patterns_overlap(std::string_view a, std::string_view b) {
+    if (a.find('*') == std::string_view::npos || b.find('*') == std::string_view::npos) {
+        return false;
+    }
+    const std::size_t head = std::min(a.find('*'), b.find('*'));
+    const std::size_t tail = std::min(a.size() - a.rfind('*'), b.size() - b.rfind('*')) - 1;
+    return a.starts_with(b.substr(0, head)) && a.ends_with(b.substr(b.size() - tail));
+}
 
 std::optional<std::vector<std::string>> read_machine_list(const Section& section,
                                                           std::string_view name) {

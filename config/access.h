@@ -43,6 +43,9 @@ private:
     envelope::AccessRules patterns_;
 };
 
+// True if both have a `*`, and some name matches both.
+bool patterns_overlap(std::string_view a, std::string_view b);
+
 // Two lists have the same rules. This finds two patterns whose order matters and has changed, and
 // returns them in the order of `after`.
 std::optional<std::pair<std::string, std::string>> find_swapped_rules(

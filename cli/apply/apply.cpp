@@ -1,4 +1,6 @@
 // `jetway apply`: signs `mesh.yml` with the CA's key, and gives it to a router of the mesh.
+#include "cli/apply/apply.h"
+
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
@@ -32,6 +34,7 @@ struct ApplyOptions {
     bool rollback = false;
     bool dry_run = false;
     bool yes = false;
+    bool keeps_text = false;  // see apply_again()
     RouterOptions router;
 };
 
@@ -55,6 +58,11 @@ public:
 
     bool has_signed(const MeshDocument& document) const {
         return ca_.has_signed(document.statement, document.signature);
+    }
+
+    bool is_restored() const {
+        const AsOwnerOf owner(path_);
+        return daemon::CaFolder(path_).is_restored();
     }
 
     std::vector<std::string> warnings_of_tokens(const std::string& text) const {
@@ -145,6 +153,23 @@ MeshDocument newest_document(client::Client& router, const std::optional<MeshDoc
     return newest;
 }
 
+// Says why rules may be in force that `present` doesn't show. It is empty if there is no such doubt.
+std::string doubt_about_rules(const MeshDocument& present, const client::Answers& statuses,
+                              bool may_be_outdated) {
+    if (!config::parse_mesh_file(present.text).are_rules_understood && present.serial > 0) {
+        return "this release doesn't understand the rules in force";
+    }
+    for (const auto& [machine, status] : statuses) {
+        const envelope::Json state =
+            status ? console::object_at(*status, "meshConfig") : envelope::Json::object();
+        if (console::number_at(state, "serial") > present.serial ||
+            (present.serial == 0 && console::flag_at(state, "locked"))) {
+            return machine + " has rules that this machine can't read";
+        }
+    }
+    return may_be_outdated ? "this machine was restored from a backup, and reaches no member" : "";
+}
+
 void print_preview(const Preview& preview, const MeshFacts& mesh, std::uint64_t serial) {
     const auto print_list = [](const std::string& heading, const std::vector<std::string>& lines) {
         print(lines.empty() ? "" : heading + "\n");
@@ -156,6 +181,7 @@ void print_preview(const Preview& preview, const MeshFacts& mesh, std::uint64_t 
                preview.difference);
     print(preview.difference.empty() ? "No setting changes.\n" : "");
     print_list("Access:", preview.access);
+    print_list("This loosens the rules:", preview.loosenings);
     for (const std::string& service : preview.replaced_commands) {
         print(console::printable("The file replaces the policy of " + service +
                                  " that was set at " + mesh.commanded.at(service).set_at + ".") +
@@ -166,9 +192,16 @@ void print_preview(const Preview& preview, const MeshFacts& mesh, std::uint64_t 
     }
 }
 
-bool is_confirmed(const ApplyOptions& options) {
-    if (options.yes || ::isatty(STDIN_FILENO) != 1 || ::isatty(STDOUT_FILENO) != 1) {
+bool is_confirmed(const ApplyOptions& options, const Preview& preview) {
+    const bool can_ask =
+        !options.keeps_text && ::isatty(STDIN_FILENO) == 1 && ::isatty(STDOUT_FILENO) == 1;
+    if (options.yes || (!can_ask && preview.loosenings.empty())) {
         return true;
+    }
+    if (!can_ask) {
+        complain(console::printable("this loosens the rules (" + preview.loosenings.front() +
+                                    "): run `jetway apply` on a terminal, or add --yes"));
+        return false;
     }
     print("Apply this? [y/N] ");
     std::string answer;
@@ -218,13 +251,22 @@ int apply_text(const ApplyOptions& options, const MeshSigner& signer, std::strin
         text = present.serial > 0 ? signer.text_before(present)
                                   : base::Error{"no-route", "nothing was applied to this mesh yet"};
     }
+    if (options.keeps_text) {
+        text = present.text;
+    }
     if (!text) {
         return fail_setup(text.error());
     }
     Preview preview = preview_changes(config::parse_mesh_file(present.text).file,
                                       config::parse_mesh_file(*text).file, *mesh, issuer,
                                       read_own_rules(*router, *mesh, timeout));
-    if (mesh->reachable.size() == 1 && !mesh->offline.empty()) {
+    const bool is_alone = mesh->reachable.size() == 1 && !mesh->offline.empty();
+    if (const std::string doubt =
+            doubt_about_rules(present, statuses, is_alone && signer.is_restored());
+        !doubt.empty()) {
+        preview.loosenings.push_back("possibly any rule, because " + doubt);
+    }
+    if (is_alone) {
         preview.warnings.emplace_back(
             "no other machine is reachable. If this one was restored from a backup, they may have "
             "a higher serial, which would replace this one");
@@ -242,7 +284,7 @@ int apply_text(const ApplyOptions& options, const MeshSigner& signer, std::strin
         (changed_reading.empty() || !present.signed_by.empty())) {
         return publish_document(*router, signer, present, *mesh, preview, timeout);
     }
-    if (!is_confirmed(options)) {
+    if (!is_confirmed(options, preview)) {
         complain("nothing was applied");
         return exit_negative;
     }
@@ -285,14 +327,25 @@ int apply_mesh_file(const ApplyOptions& options) {
 
 }  // namespace
 
+int apply_again(const CaPlace& place, const RouterOptions& router) {
+    const base::Result<MeshSigner> signer = MeshSigner::open(place.folder);
+    const auto lock = signer ? lock_versions(place.folder) : signer.error();
+    ApplyOptions options;
+    options.keeps_text = true;
+    options.router = router;
+    return lock ? apply_text(options, *signer, place.issuer, std::string())
+                : fail_setup(lock.error());
+}
+
 void add_apply(CLI::App& verb, Context& context) {
     verb.footer(
         "Run it where the CA's key is. It shows what would change, signs the file, and reports\n"
         "which machines obey it. The file can have `access`, `seeds`, `names.domain`, `tracing`,\n"
         "`services` with policies, `policy_authors` and `state_readers`.\n"
         "`jetway config` shows what is in force.\n"
-        "Exit codes: 0 all reachable machines obey it, 3 the file is invalid, 7 some don't "
-        "obey.\n\n"
+        "A file that loosens a rule needs your consent on a terminal, or --yes.\n"
+        "Exit codes: 0 all reachable machines obey it, 1 no consent, 3 the file is invalid,\n"
+        "7 some don't obey.\n\n"
         "Examples:\n"
         "  sudo jetway apply mesh.yml --dry-run\n"
         "  sudo jetway apply mesh.yml\n"
@@ -303,7 +356,7 @@ void add_apply(CLI::App& verb, Context& context) {
     verb.add_flag("--dry-run", options->dry_run, "only show what would change");
     verb.add_flag("--rollback", options->rollback,
                   "go back to the previous version, under a new serial");
-    verb.add_flag("-y,--yes", options->yes, "don't ask, even on a terminal");
+    verb.add_flag("-y,--yes", options->yes, "don't ask, even if this loosens a rule");
     add_file_option(verb, options->file);
     verb.add_option("--certs", options->certs, "the folder with ca.key, instead of the file's")
         ->type_name("DIR");

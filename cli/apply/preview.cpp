@@ -4,6 +4,7 @@
 
 #include "base/near_miss.h"
 #include "config/access.h"
+#include "config/loosening.h"
 #include "envelope/claims.h"
 #include "envelope/pattern.h"
 #include "router/services/words.h"
@@ -249,6 +250,7 @@ Preview preview_changes(const config::MeshFile& before, const config::MeshFile& 
                         const MeshFacts& mesh, const std::string& issuer, const OwnRules& own) {
     Preview preview{.difference = difference_of(before, after),
                     .access = {},
+                    .loosenings = config::find_loosenings(before, after),
                     .warnings = {},
                     .replaced_commands = {}};
     std::vector<std::string> machines = mesh.reachable;

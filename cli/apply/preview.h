@@ -12,6 +12,7 @@ namespace jetway::cli {
 struct Preview {
     std::vector<std::string> difference;  // "- seeds: …" and "+ seeds: …"
     std::vector<std::string> access;      // whose access changes
+    std::vector<std::string> loosenings;  // these need consent
     std::vector<std::string> warnings;
     // The services whose policy in the file is new, and so replaces one that a command has set.
     std::vector<std::string> replaced_commands;

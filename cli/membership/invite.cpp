@@ -215,9 +215,12 @@ int invite_machine(const InviteOptions& options) {
 
 void add_invite(CLI::App& verb, Context& context) {
     verb.footer(
-        "Run it on the machine of `jetway init`. It prints the line for the new machine.\n\n"
+        "Run it on the machine of `jetway init`. It prints the line for the new machine.\n"
+        "Without --call or --offer, that machine may call and offer every open service.\n"
+        "With only --call, it can offer nothing, which suits a laptop.\n\n"
         "Examples:\n"
-        "  sudo jetway invite laptop\n"
+        "  sudo jetway invite laptop --call '*'\n"
+        "  sudo jetway invite store\n"
         "  sudo jetway invite 'edge-*' --uses 200 --expires 7d > token\n"
         "  sudo jetway invite 'gpu-*' --ephemeral --uses 1000 --offer render --call archive");
     const auto options = std::make_shared<InviteOptions>();

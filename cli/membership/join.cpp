@@ -126,7 +126,7 @@ void add_join(CLI::App& verb, Context& context) {
         "  sudo jetway join jetway1-kbZ0bHM6… --names\n"
         "  sudo https_proxy=http://proxy.example:3128 jetway join jetway1-kbZ0bHM6…\n"
         "  sudo jetway join --token-file token --machine edge-17\n"
-        "  ssh hub sudo jetway invite laptop | sudo jetway join -");
+        "  ssh hub sudo jetway invite store | sudo jetway join -");
     const auto options = std::make_shared<JoinOptions>();
     verb.add_option("TOKEN", options->token, "from `jetway invite`; - for standard input");
     verb.add_option("--token-file", options->token_file,

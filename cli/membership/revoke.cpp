@@ -27,7 +27,6 @@ struct RevokeOptions {
     std::string certs;
     bool force = false;
     bool forever = false;
-    bool clear_decisions = false;
     RouterOptions router;
 };
 
@@ -164,13 +163,12 @@ int revoke_machine(const RevokeOptions& options) {
         print(console::printable("To give a replacement the same rights, invite it with" + same) +
               "\n");
     }
-    const base::Result<void> settled =
-        before ? settle_decisions(
-                     *router, *before, [&](const std::string& one) { return one == machine; }, "It",
-                     options.clear_decisions, options.router.timeout)
-               : before.error();
-    if (!settled) {
-        return fail_setup(settled.error());
+    const base::Result<void> cleared = clear_policies_of(
+        *router, before,
+        [&](const std::string& one) { return base::lower_case(one) == base::lower_case(machine); },
+        "It", options.router.timeout);
+    if (!cleared) {
+        return fail_setup(cleared.error());
     }
     return confirm_at_standby(*router, options.router.timeout) ? exit_yes : exit_some_missing;
 }
@@ -180,11 +178,11 @@ int revoke_machine(const RevokeOptions& options) {
 void add_revoke(CLI::App& verb, Context& context) {
     verb.footer(
         "Run it where the CA's key is. All certificates that the machine has had so far\n"
-        "stop working at every router. That can't be undone, but the name can get a new\n"
-        "certificate from `jetway invite` or `jetway certs`.\n\n"
+        "stop working at every router, and the policies that it has set are cleared. That\n"
+        "can't be undone, but the name can get a new certificate from `jetway invite` or\n"
+        "`jetway certs`.\n\n"
         "Examples:\n"
         "  sudo jetway revoke laptop\n"
-        "  sudo jetway revoke laptop --clear-decisions\n"
         "  jetway revoke machine-c --certs certs");
     const auto options = std::make_shared<RevokeOptions>();
     verb.add_option("NAME", options->name, "the machine")->required();
@@ -194,8 +192,7 @@ void add_revoke(CLI::App& verb, Context& context) {
     verb.add_flag("--force", options->force, "also if the folder has no certificate of that name");
     verb.add_flag("--forever", options->forever,
                   "keep the revocation after the certificates have expired");
-    verb.add_flag("--clear-decisions", options->clear_decisions,
-                  "also clear the policies that were set at that machine");
+    verb.add_flag("--clear-decisions")->group("");  // accepted, and hidden: it is the default
     add_router_options(verb, options->router);
     verb.callback([options, &context] { context.exit_code = revoke_machine(*options); });
 }

@@ -74,6 +74,8 @@ base::Result<envelope::Revocation> sign_revocation(const std::string& folder_pat
     return revocation;
 }
 
+}  // namespace
+
 base::Result<void> publish_revocation(client::Client& router,
                                       const envelope::Revocation& revocation,
                                       base::Duration timeout) {
@@ -105,7 +107,14 @@ base::Result<void> publish_revocation(client::Client& router,
     return {};
 }
 
-}  // namespace
+base::Result<envelope::Revocation> store_revocation(const std::string& folder,
+                                                    const RevocationOrder& order) {
+    const AsOwnerOf owner(folder);
+    const base::Result<envelope::Revocation> revocation = sign_revocation(folder, order);
+    const base::Result<void> noted =
+        revocation ? daemon::CaFolder(folder).add_revocation(*revocation) : revocation.error();
+    return noted ? revocation : noted.error();
+}
 
 base::Result<void> issue_revocation(client::Client& router, const std::string& folder,
                                     const RevocationOrder& order, base::Duration timeout) {
@@ -140,36 +149,32 @@ bool wait_until_unlinked(client::Runtime& runtime, client::Client& router,
     return false;
 }
 
-base::Result<void> settle_decisions(client::Client& router, const MeshFacts& before,
-                                    const std::function<bool(const std::string&)>& is_revoked,
-                                    const std::string& author, bool clears,
-                                    base::Duration timeout) {
+base::Result<void> clear_policies_of(client::Client& router, const base::Result<MeshFacts>& before,
+                                     const std::function<bool(const std::string&)>& is_revoked,
+                                     const std::string& author, base::Duration timeout) {
     const base::Result<MeshFacts> now = read_mesh_facts(router, timeout);
     if (!now) {
         return now.error();
     }
+    // The router may have dropped some of them already, and may have got others meanwhile.
+    std::map<std::string, MeshFacts::Policy> policies = now->commanded;
+    if (before) {
+        policies.insert(before->commanded.begin(), before->commanded.end());
+    }
     base::Result<void> done;
-    bool has_left_any = false;
-    for (const auto& [service, policy] : before.commanded) {
+    for (const auto& [service, policy] : policies) {
         if (!is_revoked(policy.set_at)) {
             continue;
         }
-        const auto present = now->commanded.find(service);
-        bool stays = present != now->commanded.end() && present->second.set_at == policy.set_at;
-        if (stays && clears) {
-            const auto cleared = clear_commanded_policy(router, service, timeout);
-            stays = !cleared;
-            done = done ? cleared : done;
-        }
+        const base::Result<void> cleared = now->commanded.contains(service)
+                                               ? clear_commanded_policy(router, service, timeout)
+                                               : base::Result<void>();
+        done = done ? cleared : done;
         print(console::printable((author + " had set the policy of ").append(service) + " to `" +
                                  policy.text +
-                                 (stays ? "`, which stays in force." : "`, which is cleared.")) +
+                                 (cleared ? "`, which is cleared." : "`, which stays in force.")) +
               "\n");
-        has_left_any = has_left_any || stays;
     }
-    print(has_left_any && !clears
-              ? "To clear its decisions, run this command again with --clear-decisions.\n"
-              : "");
     return done;
 }
 

@@ -26,13 +26,22 @@ struct RevocationOrder {
 base::Result<void> issue_revocation(client::Client& router, const std::string& folder,
                                     const RevocationOrder& order, base::Duration timeout);
 
+// The same in two steps, for an order that needs no router. The issuer's router publishes a stored
+// revocation itself when it starts.
+base::Result<envelope::Revocation> store_revocation(const std::string& folder,
+                                                    const RevocationOrder& order);
+base::Result<void> publish_revocation(client::Client& router,
+                                      const envelope::Revocation& revocation,
+                                      base::Duration timeout);
+
 // Returns false if the router keeps its link to the machine. Links end within a turn of its loop.
 bool wait_until_unlinked(client::Runtime& runtime, client::Client& router,
                          const std::string& machine, base::Duration timeout);
 
-// Names the policies that revoked machines had set by command, and clears them on request. The sentences begin with `author`.
-base::Result<void> settle_decisions(client::Client& router, const MeshFacts& before,
-                                    const std::function<bool(const std::string&)>& is_revoked,
-                                    const std::string& author, bool clears, base::Duration timeout);
+// Clears the policies that revoked machines had set by command, and names them in sentences that
+// begin with `author`. `before` is from before the revocation.
+base::Result<void> clear_policies_of(client::Client& router, const base::Result<MeshFacts>& before,
+                                     const std::function<bool(const std::string&)>& is_revoked,
+                                     const std::string& author, base::Duration timeout);
 
 }  // namespace jetway::cli

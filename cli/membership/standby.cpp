@@ -3,8 +3,10 @@
 #include <CLI/CLI.hpp>
 #include <nlohmann/json.hpp>
 
+#include "cli/apply/apply.h"
 #include "cli/find_router.h"
 #include "cli/membership/issuer_folder.h"
+#include "cli/mesh_facts.h"
 #include "cli/verbs.h"
 #include "envelope/digest.h"
 #include "faces/console/fields.h"
@@ -69,8 +71,9 @@ public:
         : options_(options),
           router_(router),
           self_(machine.name),
-          owner_(ca_folder_of(machine, options.file)),
-          folder_(ca_folder_of(machine, options.file)),
+          path_(ca_folder_of(machine, options.file)),
+          owner_(std::in_place, path_),
+          folder_(path_),
           present_(folder_.appointment().value_or(enrollment::Appointment{
               .issuer = machine.security.issuer,
               .lifetime_seconds = static_cast<std::uint64_t>(machine.security.lifetime /
@@ -281,6 +284,41 @@ private:
                          "apply it again here. If " +
                          present_.issuer + " is gone for good, revoke it.\n"
                    : "");
+        if (const base::Result<void> kept = done ? inherit_policies() : base::Result<void>();
+            !kept) {
+            complain(console::printable(
+                "warning: not all policies of " + present_.issuer +
+                " are taken over, so set the others again: " + kept.error().detail));
+        }
+        return done;
+    }
+
+    // The former issuer's policies become this machine's, because its revocation would clear them.
+    base::Result<void> inherit_policies() {
+        owner_.reset();  // apply_again() connects to the router as the user
+        const base::Result<MeshFacts> mesh = read_mesh_facts(router_, timeout_);
+        if (!mesh) {
+            return mesh.error();
+        }
+        base::Result<void> done = repeat_policies(*mesh);
+        if (const auto document = read_document_at(router_, {}, timeout_);
+            !done && document && *document) {
+            print("To keep the policies of " + present_.issuer + ", mesh.yml is applied here.\n");
+            apply_again({path_, self_}, options_.router);
+            done = repeat_policies(*mesh);
+        }
+        return done;
+    }
+
+    base::Result<void> repeat_policies(const MeshFacts& mesh) {
+        base::Result<void> done;
+        for (const auto& [service, policy] : mesh.commanded) {
+            if (policy.set_at == present_.issuer) {
+                const envelope::Json arguments = {{"service", service}, {"policy", policy.text}};
+                const auto answer = client::control(router_, {"policy", arguments, {}}, timeout_);
+                done = answer || !done ? done : answer.error();
+            }
+        }
         return done;
     }
 
@@ -288,7 +326,8 @@ private:
     client::Client& router_;
     base::Duration timeout_ = options_.router.timeout;
     std::string self_;
-    AsOwnerOf owner_;
+    std::string path_;
+    std::optional<AsOwnerOf> owner_;
     daemon::CaFolder folder_;
     enrollment::Appointment present_;
 };

@@ -23,7 +23,6 @@ namespace {
 struct TokensOptions {
     std::optional<std::string> cancelled;
     bool lock_out = false;
-    bool clear_decisions = false;
     bool json = false;
     std::string file = packaged_deployment;
     RouterOptions router;
@@ -51,8 +50,7 @@ int list_tokens(IssuerFolder& folder, bool as_json, bool colour) {
     std::map<std::pair<std::string, std::string>, enrollment::Invitation> by_name;
     for (const std::string& token : folder.files().tokens()) {
         if (auto invitation = folder.files().invitation_of(token)) {
-            // After a restore, only the revocation tells of a lock-out.
-            invitation->is_cancelled |= facts.key_revoked_before(token) > 0;
+            invitation->is_cancelled |= enrollment::is_known_as_cancelled(token, facts);
             by_name.emplace(std::pair(invitation->name, token), *invitation);
         } else {
             complain("the token " + short_token_id(token) +
@@ -104,17 +102,32 @@ int list_tokens(IssuerFolder& folder, bool as_json, bool colour) {
     return exit_code;
 }
 
-// The invitation stays, so that its machines can be locked out later.
-base::Result<void> cancel_invitation(const std::string& token, const daemon::CaFolder& folder) {
-    const base::Result<io::FileLock> lock = folder.lock(std::chrono::minutes(2));
-    auto invitation = lock ? folder.invitation_of(token) : lock.error();
+// The invitation stays, so that its machines can be locked out later. The result is a record for the
+// members, from whom an issuer gets it back after a restore.
+base::Result<envelope::Revocation> cancel_invitation(const std::string& token,
+                                                     const IssuerFolder& folder) {
+    const base::Result<io::FileLock> lock = folder.files().lock(std::chrono::minutes(2));
+    auto invitation = lock ? folder.files().invitation_of(token) : lock.error();
     if (!invitation) {
         return invitation.error();
     }
+    RevocationOrder order;
+    order.revocation = {.machine = std::string(envelope::claims_subject),
+                        .issued_until = std::max<std::int64_t>(invitation->made, 1),
+                        .keys = {enrollment::cancellation_key(token)}};
+    // The record must outlast the token, whose own expiry a cancellation overwrites.
+    order.kept_until = invitation->expires;
+    order.lifetime =
+        invitation->is_cancelled ? base::Duration() : folder.machine().security.lifetime;
     invitation->is_cancelled = true;
     invitation->expires = std::min(invitation->expires, daemon::unix_seconds());
     invitation->recent_uses.clear();
-    return folder.store_invitation_of(token, *invitation);
+    const base::Result<void> done = folder.files().store_invitation_of(token, *invitation);
+    const auto record = done ? store_revocation(folder.path(), order) : done.error();
+    return record || !done ? record
+                           : base::Error{"not-stored",
+                                         "the token is cancelled, but the members can't be told: " +
+                                             record.error().detail};
 }
 
 // Returns the certificates of the token's permanent members, unless their keys are revoked.
@@ -225,9 +238,11 @@ int lock_out_token(const std::string& given, const TokensOptions& options) {
     }
     folder->members().read_all();
     const base::Result<std::string> token = find_token_id(given, *folder);
-    base::Result<void> done = token ? cancel_invitation(*token, folder->files()) : token.error();
-    if (!done && (done.error().code == "forbidden" || done.error().code == "damaged")) {
-        complain("warning: " + done.error().detail + ", so check that it is the right one");
+    const auto record = token ? cancel_invitation(*token, *folder) : token.error();
+    base::Result<void> done =
+        record ? publish_revocation(*router, *record, options.router.timeout) : record.error();
+    if (!record && (record.error().code == "forbidden" || record.error().code == "damaged")) {
+        complain("warning: " + record.error().detail + ", so check that it is the right one");
         done = {};
     }
     done = done ? check_spares_key_holders(*token, *folder) : done;
@@ -251,11 +266,10 @@ int lock_out_token(const std::string& given, const TokensOptions& options) {
                    : invitation && invitation->is_ephemeral && !invitation->limits &&
                          enrollment::ephemeral_pattern(machine) == invitation->name;
     };
-    done = before ? settle_decisions(
-                        *router, *before, is_member,
-                        invitation ? "A machine `" + invitation->name + "`" : "One of its machines",
-                        options.clear_decisions, options.router.timeout)
-                  : before.error();
+    done = clear_policies_of(
+        *router, before, is_member,
+        invitation ? "A machine `" + invitation->name + "`" : "One of its machines",
+        options.router.timeout);
     if (!done) {
         return fail_setup(done.error());
     }
@@ -283,26 +297,27 @@ int run_tokens(const TokensOptions& options, bool colour) {
         return list_tokens(*folder, options.json, colour);
     }
     const base::Result<std::string> token = find_token_id(*options.cancelled, *folder);
-    if (const auto done = token ? cancel_invitation(*token, folder->files()) : token.error();
-        !done) {
-        return fail_setup(done.error());
+    const auto record = token ? cancel_invitation(*token, *folder) : token.error();
+    if (!record) {
+        return fail_setup(record.error());
     }
     print("The token " + short_token_id(*token) +
           " is cancelled. Its machines stay members, unless you add --lock-out.\n");
     const std::string standby =
         folder->files().appointment().value_or(enrollment::Appointment()).standby;
-    if (standby.empty()) {
-        return exit_yes;
-    }
     folder.reset();
     client::Runtime runtime;
     const auto router = reach_router(runtime, options.router, exit_code);
-    if (!router) {
-        complain("the standby " + standby +
-                 " has NOT heard of it, and will when this machine's router runs");
+    const base::Result<void> published =
+        router ? publish_revocation(*router, *record, options.router.timeout) : base::Error{};
+    if (!published) {
+        complain((standby.empty() ? "the members have" : "the standby " + standby + " has") +
+                 " NOT heard of it, and will when this machine's router starts" +
+                 (router ? ": " + published.error().detail : ""));
     }
-    return router && confirm_at_standby(*router, options.router.timeout) ? exit_yes
-                                                                         : exit_some_missing;
+    return standby.empty() || (published && confirm_at_standby(*router, options.router.timeout))
+               ? exit_yes
+               : exit_some_missing;
 }
 
 }  // namespace
@@ -318,11 +333,10 @@ void add_tokens(CLI::App& verb, Context& context) {
     CLI::Option* cancel = verb.add_option("--cancel", options->cancelled.emplace(),
                                           "admit no more machines with this token")
                               ->type_name("ID");
-    verb.add_flag("--lock-out", options->lock_out, "also revoke all machines that joined with it")
+    verb.add_flag("--lock-out", options->lock_out,
+                  "also revoke all machines that joined with it, and clear their policies")
         ->needs(cancel);
-    verb.add_flag("--clear-decisions", options->clear_decisions,
-                  "also clear the policies that those machines have set")
-        ->needs("--lock-out");
+    verb.add_flag("--clear-decisions")->group("")->needs("--lock-out");  // it is the default
     verb.add_flag("--json", options->json, "print the list as JSON")->excludes(cancel);
     add_file_option(verb, options->file);
     add_router_options(verb, options->router);

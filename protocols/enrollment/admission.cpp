@@ -133,6 +133,7 @@ base::Result<Verdict> take_use(const JoinRequest& request, Invitation invitation
     if (!invitation.is_ephemeral) {  // a former machine of this name may have lost one of them
         verdict.member.claims.roles = invitation.roles;
     }
+    invitation.is_cancelled |= is_known_as_cancelled(request.token, facts);
     if (is_repeated && !invitation.is_cancelled && !invitation.is_restored) {
         return verdict;
     }
@@ -164,7 +165,11 @@ base::Result<Verdict> join_as_ephemeral(const JoinRequest& request, const Invita
     if (facts.member_named(name) || facts.is_invited(name)) {
         return refusal("the name " + name + " of this key is taken: join with a new key");
     }
-    return take_use(request, invitation, name, 0, facts);
+    base::Result<Verdict> verdict = take_use(request, invitation, name, 0, facts);
+    if (verdict && facts.is_settling && facts.is_restored) {
+        return base::Error{undecided, "the issuer waits for its members to reconnect"};
+    }
+    return verdict;
 }
 
 base::Result<Verdict> join_as_permanent(const JoinRequest& request, const Invitation& invitation,
@@ -268,6 +273,23 @@ bool is_revoked(const Member& member, const Facts& facts) {
     return std::max<std::int64_t>(from, 0) < facts.name_revoked_before(member.name) ||
            facts.key_revoked_before(member.key) > 0 ||
            facts.key_revoked_before(member.claims.token) > 0;
+}
+
+bool is_revoked_name(const std::string& name, const Facts& facts) {
+    if (facts.name_revoked_before(name) == 0) {
+        return false;
+    }
+    const std::optional<Member> latest = facts.member_named(name);
+    return !latest || is_revoked(*latest, facts);
+}
+
+std::string cancellation_key(const std::string& token) {
+    return envelope::sha256_hex(base::as_bytes("jetway.cancellation/1 " + token));
+}
+
+bool is_known_as_cancelled(const std::string& token, const Facts& facts) {
+    return facts.key_revoked_before(cancellation_key(token)) > 0 ||
+           facts.key_revoked_before(token) > 0;
 }
 
 std::vector<std::string> remaining_roles(const Member& member, const Facts& facts) {

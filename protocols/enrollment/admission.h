@@ -58,7 +58,7 @@ struct Facts {
     Lookup<bool> is_invited = none<bool>;  // an open invitation has exactly this name
     Lookup<Presence> presence = none<Presence>;
     // The first begin that no revocation covers, or 0 if there is no revocation. The second look-up
-    // takes a machine's key, a token, envelope::role_key() or envelope::renewal_key().
+    // takes any key of a revocation, such as a machine's key, a token or envelope::role_key().
     Lookup<std::int64_t> name_revoked_before = none<std::int64_t>;
     Lookup<std::int64_t> key_revoked_before = none<std::int64_t>;
     std::function<std::string(std::int64_t)> date_text = [](std::int64_t time) {
@@ -98,6 +98,14 @@ base::Result<Verdict> decide_renewal(const Member& present, const std::string& k
 base::Result<void> check_name_is_free(const std::string& name, const Invitation& invitation,
                                       const Facts& facts);
 bool is_revoked(const Member& member, const Facts& facts);
+// True if a machine of this name is revoked, and the issuer has admitted no other one since.
+bool is_revoked_name(const std::string& name, const Facts& facts);
+
+// A revocation with this key covers no certificate. It only says that the token is cancelled.
+std::string cancellation_key(const std::string& token);
+// True if the revocations say so. An invitation from a backup may not.
+bool is_known_as_cancelled(const std::string& token, const Facts& facts);
+
 // The certificate's roles, without those that were taken away.
 std::vector<std::string> remaining_roles(const Member& member, const Facts& facts);
 

@@ -113,7 +113,9 @@ Result<void> set_policy(LocalServices& services, const ControlRequest& request,
     const services::Policy* pool = pool_policy(table, machines, service);
     const Result<services::Policy> named = services::parse_policy(argument(request, "policy"));
     const bool is_pool = pool != nullptr || (named && named->kind == services::Policy::Kind::pool);
-    if (known == nullptr && !services.has(service) && !is_pool) {
+    const envelope::PolicyRecord* record = services.policies().record(service);
+    const bool is_commanded = record != nullptr && !record->policy.empty();
+    if (known == nullptr && !services.has(service) && !is_pool && !(setting && is_commanded)) {
         return Error{"no-route", "no machine that can be reached lists " +
                                      base::in_quotes(service) + ": see jetway services"};
     }
@@ -124,8 +126,9 @@ Result<void> set_policy(LocalServices& services, const ControlRequest& request,
     if (known != nullptr) {
         present = {*known->policy, known->policy_revision};
     } else if (pool != nullptr) {
-        const envelope::PolicyRecord* record = services.policies().record(service);
-        present = {*pool, record != nullptr && !record->policy.empty() ? record->revision : 0};
+        present = {*pool, is_commanded ? record->revision : 0};
+    } else if (const auto last = is_commanded ? services::parse_policy(record->policy) : Error{}) {
+        present = {*last, record->revision};
     }
     return services.set_policy(service, argument(request, "policy"), present);
 }

@@ -434,7 +434,11 @@ Result<void> LocalServices::set_policy(std::string_view service, std::string_vie
     if (!wanted) {
         return malformed(wanted.error().detail);
     }
-    if (known && known->revision > 0 && known->policy == *wanted) {
+    // Repeating another machine's command makes it ours, so it outlasts that machine's revocation.
+    const envelope::PolicyRecord* record = policies_.record(service);
+    const bool is_of_other =
+        record != nullptr && !record->policy.empty() && record->set_at != deployment_.machine;
+    if (known && known->revision > 0 && known->policy == *wanted && !is_of_other) {
         return {};
     }
     if (policies_.requested().size() >= deployment_.most) {

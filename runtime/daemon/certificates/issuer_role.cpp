@@ -41,6 +41,7 @@ void IssuerRole::check_signatures() {
 }
 
 void IssuerRole::on_records() {
+    issuing_.on_records();
     if (carriers_.router().revocations().digest() != revocations_digest_) {
         timer_.set(carriers_.loop().now());
     }

@@ -27,7 +27,7 @@ public:
 
     void configure(const config::MachineConfig& machine, CaFolder folder,
                    router::PeerCertificate own);
-    // Call it when the router's revocations may have changed.
+    // Call it when the router's revocations or policies may have changed.
     void on_records();
     // Takes a connection that asks for the copy, from any member.
     void accept(std::unique_ptr<io::Stream> stream);

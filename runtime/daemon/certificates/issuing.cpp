@@ -52,6 +52,12 @@ void Issuing::configure(std::optional<CaFolder> folder, base::Duration lifetime,
     registrar_->configure(lifetime, partner);
 }
 
+void Issuing::on_records() {
+    if (registrar_) {
+        registrar_->on_records();
+    }
+}
+
 void Issuing::on_copy_updated() {
     if (registrar_) {
         registrar_->on_copy_updated();

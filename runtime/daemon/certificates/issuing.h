@@ -48,6 +48,8 @@ public:
     void configure(std::optional<CaFolder> folder, base::Duration lifetime,
                    const IssuerPartner& partner = {});
     void on_copy_updated();
+    // Call it when the router's revocations or policies may have changed.
+    void on_records();
     std::vector<router::ProcessFigures::FleetToken> fleet_tokens() const;
     bool is_on() const { return registrar_ != nullptr; }
     // Why it can't issue although it is on, or empty.

@@ -6,6 +6,7 @@
 
 #include "base/spelling.h"
 #include "base/units.h"
+#include "envelope/revocation_expiry.h"
 #include "protocols/enrollment/ephemeral.h"
 #include "runtime/daemon/certificates/folder_copy.h"
 #include "runtime/io/files/file.h"
@@ -60,7 +61,8 @@ Registrar::Registrar(Carriers& carriers, CaFolder folder)
     : carriers_(carriers),
       members_(std::move(folder), carriers.router().revocations()),
       settled_at_(carriers.loop().now() + issuer_settling_time),
-      sweep_timer_(carriers.loop(), [this] { sweep(); }) {}
+      sweep_timer_(carriers.loop(), [this] { sweep(); }),
+      policies_timer_(carriers.loop(), [this] { clear_policies_of_revoked(); }) {}
 
 void Registrar::configure(base::Duration lifetime, IssuerPartner partner) {
     constexpr std::uint64_t new_mesh_ms = 60'000;
@@ -68,6 +70,7 @@ void Registrar::configure(base::Duration lifetime, IssuerPartner partner) {
     partner_ = std::move(partner);
     unswept_ = members_.list();
     sweep_timer_.set(carriers_.loop().now());
+    policies_timer_.set(carriers_.loop().now());
     const base::Result<io::Issuer> issuer = members_.folder().issuer();
     if (!issuer) {
         carriers_.report({base::Report::Level::error,
@@ -117,6 +120,79 @@ void Registrar::sweep() {
     // A revoked certificate must go before its revocation, which lasts for at least a lifetime.
     const base::Duration interval = std::min(folder_sweep_interval, lifetime_ / 3);
     sweep_timer_.set(loop.fresh_now() + (unswept_.empty() ? interval : folder_sweep_slice));
+    if (unswept_.empty() && !partner_.is_standby) {
+        publish_stored_revocations();
+    }
+}
+
+// `jetway tokens --cancel` also works while the router is stopped.
+void Registrar::publish_stored_revocations() {
+    router::Router& router = carriers_.router();
+    const auto stored = members_.folder().revocations();
+    if (!stored) {
+        return;
+    }
+    for (const envelope::Revocation& one : *stored) {
+        if (!envelope::is_horizon(one) && router.revocations().is_news(one)) {
+            static_cast<void>(router.revoke(one, carriers_.loop().now()));
+        }
+    }
+    carriers_.turn();
+}
+
+void Registrar::on_records() {
+    if (carriers_.router().revocations().count() > 0) {
+        policies_timer_.set(carriers_.loop().now());
+    }
+}
+
+void Registrar::clear_policies_of_revoked() {
+    if (partner_.is_standby) {
+        return;
+    }
+    router::Router& router = carriers_.router();
+    std::map<std::string, std::vector<std::string>> by_author;
+    for (const auto& [service, record] : router.services().policies().records()) {
+        if (!record.policy.empty() && router.revocations().revoked_until(record.set_at) &&
+            router.services().deployment().may_set_policy(service, router.options().machine)) {
+            by_author[record.set_at].push_back(service);
+        }
+    }
+    if (by_author.empty()) {
+        return;
+    }
+    // A former issuer may have set them before the promotion.
+    for (const auto& [statement, record] : router.revocations().all()) {
+        if (const auto appointment = enrollment::read_appointment(record)) {
+            by_author.erase(appointment->issuer);
+        }
+    }
+    const enrollment::Facts known = facts();
+    for (const auto& [author, names] : by_author) {
+        if (!enrollment::is_revoked_name(author, known)) {
+            continue;
+        }
+        // A folder from a backup lacks a newer machine of that name, but the members know it.
+        if (known.is_settling || known.presence(author) != enrollment::Presence::unknown) {
+            policies_timer_.set_next_poll(std::chrono::seconds(1));
+            continue;
+        }
+        std::vector<router::ControlRequest> requests;
+        for (const std::string& service : names) {
+            requests.push_back({.name = "decisions",
+                                .texts = {{"service", service}},
+                                .flags = {{"clear", true}, {"onlyPolicy", true}}});
+        }
+        const base::Result<void> done = router.ask_all(
+            requests, {.peer_address = {}, .in_process = true}, carriers_.loop().now());
+        carriers_.report(done ? base::Report{base::Report::Level::info,
+                                             "policies of a revoked machine cleared",
+                                             {{"machine", author}}}
+                              : base::Report{base::Report::Level::warning,
+                                             "can't clear the policies of a revoked machine",
+                                             {{"machine", author}, {"why", done.error().detail}}});
+    }
+    carriers_.turn();
 }
 
 enrollment::Presence Registrar::presence_of(const std::string& name) const {
@@ -151,7 +227,8 @@ bool Registrar::is_invited(const std::string& name) {
         } else if (const auto invitation = members_.folder().invitation_of(token)) {
             const std::string& invited = invited_names_[token] = base::lower_case(invitation->name);
             is_open = is_open ||
-                      (invited == lower && enrollment::check_is_open(*invitation, unix_seconds()));
+                      (invited == lower && enrollment::check_is_open(*invitation, unix_seconds()) &&
+                       !enrollment::is_known_as_cancelled(token, members_.facts()));
         }
     }
     return is_open;
@@ -269,7 +346,7 @@ std::vector<router::ProcessFigures::FleetToken> Registrar::fleet_tokens() {
         auto invitation =
             skipped.contains(id) ? base::Error{} : members_.folder().invitation_of(id);
         if (!invitation || !invitation->is_ephemeral || invitation->is_cancelled ||
-            invitation->uses < 2) {
+            invitation->uses < 2 || enrollment::is_known_as_cancelled(id, members_.facts())) {
             other_tokens_.insert(id);
             continue;
         }

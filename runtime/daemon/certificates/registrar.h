@@ -1,5 +1,6 @@
 // Registrar: gathers the facts for enrollment::decide_join() and decide_renewal(), and signs the
-// certificate of a verdict. It also sweeps the CA's folder, in slices that keep the loop responsive.
+// certificate of a verdict. It also sweeps the CA's folder, in slices that keep the loop responsive,
+// and clears the policies that arrive from machines which are revoked already.
 //
 // The CA's key is read for each certificate, and isn't kept in memory.
 // Left to Issuing: the connections, and the thread that waits for the disk.
@@ -38,6 +39,7 @@ public:
     void configure(base::Duration lifetime, IssuerPartner partner);
     const IssuerPartner& partner() const { return partner_; }
     void on_copy_updated();
+    void on_records();
     std::vector<router::ProcessFigures::FleetToken> fleet_tokens();
     MemberIndex& members() { return members_; }
 
@@ -57,6 +59,8 @@ private:
     enrollment::Presence presence_of(const std::string& name) const;
     bool is_invited(const std::string& name);
     void sweep();
+    void publish_stored_revocations();
+    void clear_policies_of_revoked();
 
     Carriers& carriers_;
     MemberIndex members_;
@@ -70,6 +74,7 @@ private:
     std::vector<std::string> unswept_;
     bool is_indexed_ = false;
     io::Timer sweep_timer_;
+    io::Timer policies_timer_;
 };
 
 }  // namespace jetway::daemon

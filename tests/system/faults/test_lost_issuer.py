@@ -62,7 +62,7 @@ class LostIssuer(StandbyMesh):
         for machine in "hub", "laptop":
             self.succeeds(self.on("second", "revoke", machine))
         until(lambda: self.reached_by(self.routers["app"]) & {"new", "laptop"} == {"new"}, 60)
-        self.succeeds(self.on("second", "apply", self.world.write("next.yml", POOL)))
+        self.succeeds(self.on("second", "apply", self.world.write("next.yml", POOL), "--yes"))
         self.succeeds(self.on("second", "apply", "--rollback"))
         self.assertIn(("access", "work: {offer: [role:gpu]}", "mesh.yml"), self.settings("new"))
         self.await_renewal("app")

@@ -283,6 +283,21 @@ class Joined(WithRelease):
         self.upgrade("old")
         self.assertEqual(sorted(self.revoked("old")), ["lost-new", "lost-old"])
 
+    def test_a_cancellation_crosses_and_revokes_nobody(self):
+        with self.program_of("hub"):
+            token = self.invite("late")
+        self.old.add("late")
+        with self.program_of("late"):
+            self.succeeds(self.join("late", token))
+        self.start("late")
+        self.await_settled(30)
+        self.succeeds(harness.run_jetway("tokens", "--cancel", token, "--file", self.file("hub"),
+                                         socket=self.routers["hub"].socket))
+        for machine in ("old", "new", "late"):
+            until(lambda at=self.routers[machine]: at.ask("status")["revocations"] == 1, 30, "the cancellation")
+        self.await_settled(30)
+        self.succeeds(self.jetway("late", "request", "echo@new", "hello"))
+
     def test_a_token_works_after_the_issuer_has_changed_its_release(self):
         with self.program_of("hub"):
             token = self.invite("late")
@@ -294,7 +309,7 @@ class Joined(WithRelease):
         self.await_settled(30)
 
     def apply(self, *arguments):
-        return self.jetway("hub", "apply", *arguments, "--file", self.file("hub"))
+        return self.jetway("hub", "apply", *arguments, "--yes", "--file", self.file("hub"))
 
     def test_both_releases_obey_an_apply_and_an_upgraded_issuer_rolls_it_back(self):
         for serial, (caller, server) in enumerate(DIRECTIONS, 1):

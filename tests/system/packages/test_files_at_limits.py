@@ -19,7 +19,7 @@ class AtLimits(WithRelease):
 
     def apply_text(self, text):
         return harness.run_jetway("apply", self.world.write("mesh.yml", text), "--file", self.file("hub"),
-                                  "--timeout", "200s", socket=self.routers["hub"].socket, timeout=250)
+                                  "--yes", "--timeout", "200s", socket=self.routers["hub"].socket, timeout=250)
 
     def restart(self):
         self.stop("hub")

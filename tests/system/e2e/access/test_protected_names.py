@@ -107,7 +107,7 @@ class ProtectedNames(JoinedMesh):
 
     def test_a_domain_outlasts_a_shared_policy_and_an_offer_list_without_its_machine(self):
         def apply(text):
-            self.command("hub", "apply", self.world.write("mesh.yml", text), "--file", self.file("hub"))
+            self.command("hub", "apply", self.world.write("mesh.yml", text), "--yes", "--file", self.file("hub"))
 
         apply(RULE)
         entry = f'    services: [{{name: db, address: "{self.servers["store"]}", domain: books.internal}}]\n'

@@ -82,6 +82,20 @@ class Applying(AppliedMesh):
                             hub.socket], stdin=theirs, stdout=theirs, stderr=theirs, timeout=20, check=False)
             self.assertEqual(self.state("hub")["serial"], serial)
 
+    def test_without_a_terminal_it_loosens_a_rule_only_with_yes(self):
+        self.mesh_with_db()
+        self.succeeds(self.apply_without_consent(RULE))
+        pool = "services: [{name: render, policy: pool}]\n"
+        self.assertIn("This loosens the rules:", self.succeeds(self.apply_without_consent(pool, "--dry-run")))
+        rollback = "apply", "--rollback", "--file", self.file("hub")
+        for done in self.apply_without_consent(pool), self.at("hub", *rollback):
+            self.assertEqual(done.returncode, 1)
+            self.assertIn("`db: {call: [app], offer: [store]}` is removed", done.stderr)
+        self.only_app_calls_db()
+        self.succeeds(self.apply_without_consent(RULE + pool))
+        self.succeeds(self.apply(pool))
+        self.assertEqual(self.call("hub", "db"), "hello")
+
     def test_keys_of_one_machine_are_refused(self):
         self.init()
         for text, words in (("machines: {hub: {}}", "`machines` can't be shared"),
@@ -223,6 +237,19 @@ class TheIssuerChanges(AppliedMesh):
         self.assertIn("Serial 3 is in force at 3 of 3", self.succeeds(self.apply(RULE)))
         self.only_app_calls_db()
 
+    def test_an_issuer_from_a_backup_that_reaches_no_member_needs_consent(self):
+        self.init()
+        self.add("store")
+        self.stop("hub", "store")
+        state = self.certs("hub").parent
+        backup = shutil.copytree(state, self.world.folder / "backup")
+        shutil.rmtree(state)
+        backup.rename(state)
+        self.start("hub")
+        done = self.apply_without_consent(RULE)
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("restored from a backup, and reaches no member", done.stderr)
+
     @time_limit(120)
     def test_a_new_ca_signs_it_again_and_policies_keep_their_signature(self):
         self.mesh_with_db()
@@ -308,15 +335,41 @@ class Policies(AppliedMesh):
                       self.succeeds(self.apply("services: [{name: db, policy: least-conn}]\n")))
         self.has_policy("db", "least-conn")
 
-    def test_revoke_lists_and_clears_the_decisions_of_the_machine(self):
+    def test_revoke_clears_the_policies_of_the_machine_and_no_others(self):
         self.mesh_with_db("laptop")
-        self.succeeds(self.at("laptop", "policy", "db", "random"))
-        self.has_policy("db", "random")
+        self.serve("store", "wiki")
+        for service in "db", "wiki":
+            self.succeeds(self.at("laptop", "policy", service, "random"))
+            self.has_policy(service, "random")
+        self.succeeds(self.at("hub", "policy", "wiki", "random"))
         self.stop("laptop")
         revoke = ("revoke", "laptop", "--file", self.file("hub"))
-        self.assertIn("db to `random`, which stays in force", self.succeeds(self.at("hub", *revoke)))
-        self.assertIn("which is cleared", self.succeeds(self.at("hub", *revoke, "--clear-decisions")))
+        self.assertIn("db to `random`, which is cleared", self.succeeds(self.at("hub", *revoke)))
         self.has_policy("db", "nearest")
+        self.has_policy("wiki", "random")
+        self.succeeds(self.at("hub", *revoke, "--clear-decisions"))
+
+    def test_a_policy_that_arrives_after_the_revocation_is_cleared_but_not_that_of_a_successor(self):
+        self.mesh_with_db("laptop")
+        self.serve("app", "wiki")
+        self.is_whole_beside_hub()
+        self.await_settled(fully_linked=True)
+        self.stop("hub")
+        self.succeeds(self.at("laptop", "policy", "wiki", "random"))
+        self.has_policy("wiki", "random")
+        self.stop("laptop", "store", "app")
+        self.start("hub")
+        self.assertNotIn("policy", self.succeeds(self.at("hub", "revoke", "laptop", "--file", self.file("hub"))))
+        self.start("app")
+        until(lambda: not self.routers["app"].ask("decisions")["decisions"], 30, "the end of the policy")
+
+        shutil.rmtree(self.file("laptop").parent)
+        self.add("laptop")
+        self.serve("app", "wiki")
+        self.succeeds(self.at("laptop", "policy", "wiki", "weighted"))
+        self.has_policy("wiki", "weighted")
+        self.reload("hub")
+        self.has_policy("wiki", "weighted")
 
 
 if __name__ == "__main__":

@@ -169,7 +169,7 @@ class CutOff(StateMesh):
         self.init()
         self.succeeds(self.apply(rule(1)))
         self.succeeds(self.apply(rule(2)))
-        cuts = self.each_cut(lambda _, inside: self.at_issuer("apply", "--rollback", inside=inside))
+        cuts = self.each_cut(lambda _, inside: self.at_issuer("apply", "--rollback", "--yes", inside=inside))
         for serial, _ in enumerate(cuts, 3):
             self.assertEqual(self.state("hub")["serial"], serial)
 
@@ -213,11 +213,11 @@ class AtOnce(StateMesh):
 
     def test_each_apply_has_its_own_serial_and_ten_versions_are_kept(self) -> None:
         self.init()
-        for done in self.at_once(12, lambda n: self.at_issuer("apply", self.world.write(f"{n}.yml", rule(n)))):
+        for done in self.at_once(12, lambda n: self.at_issuer("apply", self.world.write(f"{n}.yml", rule(n)), "--yes")):
             self.succeeds(done)
         self.assertEqual(self.state("hub")["serial"], 12)
         self.assertEqual(len(list((self.certs("hub") / "mesh-versions").iterdir())), 10)
-        self.succeeds(self.at_issuer("apply", "--rollback"))
+        self.succeeds(self.at_issuer("apply", "--rollback", "--yes"))
 
     def test_a_folder_gets_one_ca(self) -> None:
         addresses = [self.free_address() for _ in range(4)]

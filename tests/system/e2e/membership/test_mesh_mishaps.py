@@ -44,6 +44,25 @@ class RestoredIssuer(IssuerMesh):
         (self.certs("hub") / "invitations" / self.tokens()["spare-*"]["id"]).touch()
         self.succeeds(self.join("second", spare))
 
+    def test_the_members_tell_it_of_cancelled_tokens(self) -> None:
+        fleet, edge = self.invite("fleet-*", "--ephemeral", "--uses", 9), self.invite("edge-*", "--uses", 9)
+        self.succeeds(self.join("member", edge, "--machine", "edge-1"))
+        self.file("member").parent.rename(self.file("edge-1").parent)
+        member = self.start("edge-1")
+        self.tar("--create")
+        self.succeeds(self.at_issuer("tokens", "--cancel", fleet))
+        socket = self.routers["hub"].socket
+        self.stop("hub")
+        self.fails(run_jetway("tokens", "--cancel", edge, "--file", self.file("hub"), socket=socket), 0, "NOT heard")
+        self.start("hub")
+        until(lambda: member.ask("status")["revocations"] == 2, 30, "both cancellations")
+        self.restore()
+        self.start("hub")
+        self.fails(self.join("worker", fleet), 6, "was cancelled")
+        self.fails(self.join("second", edge, "--machine", "edge-2"), 6, "was cancelled")
+        until(lambda: {row["state"] for row in self.tokens().values()} == {"cancelled"}, what="the list")
+        self.succeeds(self.at("edge-1", "request", "echo@hub", "hello"))
+
     def test_a_join_by_name_waits_for_the_members(self) -> None:
         self.tar("--create")
         self.add("late")

@@ -80,6 +80,45 @@ class Standby(StandbyMesh):
         self.stop("second")
         self.fails(self.on("hub", "tokens", "--cancel", second, "--timeout", "1s"), 7, "NOT heard")
 
+    def policies(self):
+        return {row["service"] for row in self.routers["second"].ask("decisions")["decisions"]}
+
+    def test_revoking_a_former_issuer_clears_only_what_it_has_set_since_the_promotion(self):
+        self.appoint()
+        for service in "before", "after":
+            self.serve("second", service)
+        self.succeeds(self.at("hub", "policy", "before", "random"))
+        until(lambda: self.policies() == {"before"})
+        self.succeeds(self.on("second", "standby", "--promote", "--force"))
+        self.succeeds(self.at("hub", "policy", "after", "random"))
+        until(lambda: self.policies() == {"before", "after"})
+        self.succeeds(self.on("second", "revoke", "hub"))
+        self.assertEqual(self.policies(), {"before"})
+
+    def test_a_promotion_keeps_the_policies_that_only_the_issuer_may_set(self):
+        self.appoint()
+        self.succeeds(self.apply("policy_authors: owners"))
+        self.serve("second", "db")
+        self.succeeds(self.at("hub", "policy", "db", "random", "timeout=3s"))
+        self.succeeds(self.at("hub", "policy", "render", "pool"))
+        until(lambda: self.policies() == {"db", "render"})
+        self.stop("hub")
+        self.assertIn("mesh.yml is applied here", self.succeeds(self.on("second", "standby", "--promote")))
+        self.succeeds(self.on("second", "revoke", "hub"))
+        self.assertEqual(self.policies(), {"db", "render"})
+        self.assertIn("random timeout=3s", self.at("second", "decisions").stdout)
+
+    def test_a_promotion_keeps_the_policy_of_a_service_without_instances(self):
+        self.appoint()
+        self.serve("hub", "db")
+        self.succeeds(self.at("hub", "policy", "db", "random"))
+        until(lambda: self.policies() == {"db"})
+        self.stop("hub", "second")
+        self.start("second")
+        self.succeeds(self.on("second", "standby", "--promote"))
+        self.succeeds(self.on("second", "revoke", "hub"))
+        self.assertEqual(self.policies(), {"db"})
+
     def test_a_former_issuer_steps_down_and_can_become_the_standby(self):
         self.appoint()
         self.stop("hub")

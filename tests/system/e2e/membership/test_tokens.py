@@ -2,10 +2,12 @@
 
 import concurrent.futures
 import json
+import re
+import shlex
 import shutil
 import unittest
 
-from tests.fixtures.harness import run_jetway, until
+from tests.fixtures.harness import ROOT, run_jetway, until
 from tests.fixtures.meshes.issuer_mesh import IssuerMesh
 
 
@@ -64,6 +66,19 @@ class Tokens(IssuerMesh):
         self.await_settled(30, without=[worker, "one"])
         self.reload("hub")
         until(lambda: {path.stem for path in self.certs("hub").glob("*.pem")} == {"ca", "hub", "other"})
+
+    def test_the_first_example_of_the_manual_lets_a_laptop_only_call(self) -> None:
+        self.init()
+        self.add("store")
+        self.serve("store", "db")
+        example = re.findall(r"jetway invite ([^#\n]*)", (ROOT / "docs/joining.md").read_text())[0]
+        self.assertIn(f"Examples:\n  sudo jetway invite {example.strip()}\n", self.at("hub", "invite", "--help").stdout)
+        laptop = self.enter(self.invite(*shlex.split(example)))
+        until(lambda: self.at(laptop, "request", "db", "hello").stdout == "hello\n", 20, "an answer from db")
+        self.succeeds(self.at(laptop, "request", "echo@store", "hello"))
+        self.succeeds(self.at(laptop, "members"))
+        self.fails(self.at(laptop, "register", "db", "tcp://127.0.0.1:1"), 6, "may not offer")
+        self.fails(self.at(laptop, "policy", "db", "random"), 6, "may not set the policy")
 
     def test_a_restored_issuer_gives_no_name_of_a_member_away(self) -> None:
         self.init()

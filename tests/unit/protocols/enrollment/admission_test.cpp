@@ -247,6 +247,31 @@ TEST_SUITE("enrollment.admission") {
         CHECK(decide_join(request("gpu", "k", "m"), early));
     }
 
+    TEST_CASE_FIXTURE(MemoryIssuer, "a restored issuer waits before it admits ephemeral members") {
+        Facts early = facts();
+        early.is_settling = true;
+        early.is_restored = true;
+        CHECK(decide_join(request("gpu", "k", "m"), early).error().code == undecided);
+    }
+
+    TEST_CASE_FIXTURE(MemoryIssuer, "a cancellation closes a token, and revokes no member") {
+        const Member member = *join("any", "k", "m");
+        for (const char* token : {"any", "gpu"}) {
+            revoked_before[cancellation_key(token)] = 1;
+            CHECK(join(token, "k2", "other").error().code == "forbidden");
+        }
+        CHECK(decide_renewal(member, "k", facts()));
+    }
+
+    TEST_CASE_FIXTURE(MemoryIssuer, "a name is revoked until another machine gets it") {
+        REQUIRE(join("any", "k", "m"));
+        CHECK_FALSE(is_revoked_name("m", facts()));
+        revoked_before["m"] = now;
+        CHECK(is_revoked_name("m", facts()));
+        REQUIRE(join("any", "k2", "m"));
+        CHECK_FALSE(is_revoked_name("m", facts()));
+    }
+
     TEST_CASE_FIXTURE(MemoryIssuer, "changes of roles within one second count in their order") {
         const Member first = *join("any", "k", "m");
         CHECK(change(members["m"], {"c"}, {"1", "2", "3", "4", "5", "6", "7", "a", "b"}));
