@@ -36,10 +36,7 @@ struct LocalRules {
     std::optional<std::vector<std::string>> send;
     std::optional<std::vector<std::string>> users;  // names or numbers
     std::optional<std::vector<std::string>> groups;
-
-    bool any() const {
-        return !token.empty() || !token_file.empty() || attach || send || users || groups;
-    }
+    bool is_public = false;
 
     friend bool operator==(const LocalRules&, const LocalRules&) = default;
 };
@@ -62,7 +59,7 @@ struct LocalTerminalConfig {
     std::string name;
     Address address;
     // For ws and wss: web pages from these origins, such as `https://host:port`, may connect, and
-    // also pages on the listener's own host. `*`: all.
+    // also pages on the listener's own host, unless that is loopback without a token. `*`: all.
     std::vector<std::string> origins;
     LocalRules rules{};
 
@@ -75,10 +72,11 @@ struct Listener {
     // True: clients over TCP and TLS may change the router. Clients on a Unix socket always have
     // the rights of their user.
     bool write = false;
-    // For HTTP. Clients over TCP and TLS must give the token for each change, if there is one.
+    // It admits a client. Over HTTP, each change needs it, too.
     std::string token{};               // empty: none, or the one in token_file
     std::string token_file{};          // the path as it is written; empty: none
-    std::vector<std::string> names{};  // of this host, as they may stand in a URL
+    std::vector<std::string> names{};  // for HTTP: of this host, as they may stand in a URL
+    bool is_public = false;
 
     friend bool operator==(const Listener&, const Listener&) = default;
 };
@@ -218,6 +216,7 @@ struct MachineConfig {
     std::shared_ptr<const std::vector<std::pair<std::string, std::string>>> listed_domains{};
     std::set<std::string, std::less<>> written{};  // the paths of the settings that the file has
     base::SharedList<std::string> trusted_networks{};  // see config/trusted_networks.h
+    base::SharedList<std::string> trusted_users{};     // names or numbers; `*`: all
     std::string default_state{};  // the router sets it: see runtime/daemon/state_folders.h
 };
 

@@ -21,6 +21,8 @@ std::string JoinedFile::text() const {
         all += "calls:\n";
         all += "  wait: 10s  # for a service that restarts; it applies to all members\n";
     }
+    all +=
+        trusted_users.empty() ? "" : "trusted_users: " + envelope::write_json(trusted_users) + "\n";
     all += "state: " + state + "\n";
     all += "security:\n";
     all += "  network: tls\n";

@@ -17,6 +17,7 @@ struct JoinedFile {
     std::string lifetime{};  // of certificates; empty for the default
     bool relays = true;
     std::string second_listen{};  // for IPv6, if one listener can't serve both IP versions
+    std::vector<std::string> trusted_users{};
 
     std::string text() const;
 };

@@ -18,8 +18,9 @@ const std::string pattern_list = "list of [patterns](security.md#access-rules)";
 const Key token_key = {"token", "string", "none", "Connections must give this token."};
 const Key token_file_key = {"token_file", "the path of a file", "none",
                             "The file with the token, on one line and with mode 0600."};
-const Key allow_key = {"allow", "map, see [access control](#access-control)",
-                       "everything is allowed",
+const Key public_key = {"public", "`false` or `true`", "`false`",
+                        "Everybody who reaches this listener [gets in](security.md#who-gets-in)."};
+const Key allow_key = {"allow", "map, see [access control](#access-control)", "no further limits",
                        "Who may connect, which services may attach, and where they may send."};
 
 const std::vector<KeyTable>& tables() {
@@ -63,10 +64,12 @@ const std::vector<KeyTable>& tables() {
            "`unix:///path`, `host:port`, `tls://host:port`, `ws://host:port/path` or `wss://…`",
            "the default Unix socket", "Where services connect."},
           {"origins", "list of origins such as `https://app.example`",
-           "pages on the listener's own host",
-           "For `ws://` and `wss://`: whose web pages may connect. `'*'`: all."},
+           "pages on the listener's own host; on loopback, only with a token",
+           "For `ws://` and `wss://`: whose web pages may connect. The port may be `*`, and `'*'` "
+           "admits all."},
           token_key,
           token_file_key,
+          public_key,
           allow_key}},
         {"loopback terminal", {}},
         {"debug terminal",
@@ -74,6 +77,7 @@ const std::vector<KeyTable>& tables() {
            "Where people connect, with `jetway debug` or `nc`."},
           token_key,
           token_file_key,
+          public_key,
           allow_key}},
         {"service",
          {{"name", "[name](#values)", required, "Unique on this machine."},
@@ -199,17 +203,18 @@ const std::vector<KeyTable>& tables() {
           {"write", "`false` or `true`", "`false`",
            "Clients over TCP and TLS may change the router, not only read."},
           {"token", "string", "none",
-           "For HTTP: a change needs the header `Authorization: Bearer TOKEN`. Required with "
-           "`write: true`, unless only this machine can reach the address."},
+           "It admits [9P](svc.md#mount-it) and [HTTP](admin.md#access-control) clients. HTTP "
+           "requires it with `write: true`, unless only this machine can reach the address."},
           token_file_key,
+          public_key,
           {"names", "list of host names", "none",
            "For HTTP: names of this host in URLs. Its IP addresses always work."}}},
         {"allow",
          {{"attach", pattern_list, "all", "Names that services may attach here."},
           {"send", pattern_list, "all", "Destinations that they may send to."},
-          {"users", "list of names or numbers", "all",
+          {"users", "list of names or numbers", "[the usual accounts](security.md#other-accounts)",
            "Users that may connect. For Unix sockets only."},
-          {"groups", "list of names or numbers", "all",
+          {"groups", "list of names or numbers", "the usual accounts",
            "Groups whose members may connect. For Unix sockets only."}}},
         {"announce",
          {{"machines", pattern_list, "all",

@@ -21,6 +21,7 @@ LocalRules read_local_rules(const Section& terminal, bool unix_socket) {
     if (terminal.find("token") != nullptr && terminal.find("token_file") != nullptr) {
         problems.add(terminal.place_of("token_file"), "expected `token` or `token_file`, not both");
     }
+    rules.is_public = terminal.read_bool("public").value_or(false);
     const YamlNode* node = terminal.find("allow");
     if (node == nullptr) {
         return rules;

@@ -182,6 +182,15 @@ struct Networks {
     }
 };
 
+struct Users {
+    static std::string values() { return "list of user names or numbers, or `[\"*\"]`"; }
+    static std::string text(const std::vector<std::string>& value) { return joined(value); }
+    static auto read(const Section& section, std::string_view name) {
+        return section.read_list(name,
+                                 {"a name or a number", [](std::string_view) { return true; }});
+    }
+};
+
 // Where HTTP requests come in: http:// is plain TCP, https:// is TLS.
 struct WebAddresses {
     static std::string values() { return "list of `http://host:port` or `https://host:port`"; }
@@ -402,10 +411,8 @@ struct AddressRange {
 
 inline void read_http_keys(const Section& section, std::string_view protocol, Listener& listener) {
     constexpr ItemRule host_rule{"a host name such as `router.example`", envelope::valid_name};
-    for (const std::string_view key : {"token", "token_file", "names"}) {
-        if (protocol != "HTTP" && section.find(key) != nullptr) {
-            section.problems().add(section.place_of(key), in_quotes(key) + " is for HTTP only");
-        }
+    if (protocol != "HTTP" && section.find("names") != nullptr) {
+        section.problems().add(section.place_of("names"), "`names` is for HTTP only");
     }
     if (section.find("token") != nullptr && section.find("token_file") != nullptr) {
         section.problems().add(section.place_of("token_file"),
@@ -424,6 +431,7 @@ inline std::optional<Listener> read_listener(const YamlNode& item, std::string_v
         const Section section(item, "a listener", problems);
         section.check_keys(names_of(keys_of("listener")));
         listener.write = section.read_bool("write").value_or(false);
+        listener.is_public = section.read_bool("public").value_or(false);
         read_http_keys(section, protocol, listener);
         address = section.find("address");
         if (address == nullptr) {
@@ -460,7 +468,8 @@ struct Listeners {
     static std::string text(const std::vector<Listener>& value) {
         std::vector<std::string> texts;
         for (const Listener& one : value) {
-            std::string text = one.address.text() + (one.write ? " (write)" : "");
+            std::string text = one.address.text() + (one.write ? " (write)" : "") +
+                               (one.is_public ? " (public)" : "");
             for (const std::string& host : one.names) {
                 text += " " + host;
             }

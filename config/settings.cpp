@@ -63,10 +63,9 @@ std::vector<Setting> make_settings() {
     return {
         setting("insecure", Boolean{}, FIELD(insecure),
                 "Links without `tls://` or `wss://` have no encryption and no authentication, and "
-                "the router "
-                "may have such listeners beyond loopback. Without this and without certificates, "
-                "routers "
-                "[share a secret](security.md#the-shared-secret). `run --insecure` does the same."),
+                "such listeners beyond loopback admit everybody. Without this and without "
+                "certificates, routers [share a secret](security.md#the-shared-secret). "
+                "`run --insecure` does the same."),
         setting("trusted_networks", Networks{}, FIELD(trusted_networks),
                 "DNS, virtual IPs, forwards and `names.proxy` serve only this machine and "
                 "[these networks](streams.md#names-in-containers), and need no `insecure`."),
@@ -97,6 +96,9 @@ std::vector<Setting> make_settings() {
                 "A machine can have only the services that this file lists for it."),
         setting("unknown_neighbours", Choice{"allow", "refuse"}, FIELD(refuse_unknown_neighbours),
                 "Whether a router may connect that has no link to this one in this file."),
+        setting("trusted_users", Users{}, FIELD(trusted_users),
+                "Further [accounts of this machine](security.md#other-accounts) that may connect, "
+                "offer and publish. A name that this machine lacks is skipped."),
         setting(
             "control_group", Text{"the name of a group"}, FIELD(control_group),
             "Members of this group may change the router. Root and the router's own user always "

@@ -7,6 +7,7 @@
 #include "envelope/address.h"
 #include "envelope/digest.h"
 #include "envelope/packer.h"
+#include "router/links/member_rights.h"
 #include "router/links/peering.h"
 
 namespace jetway::router {
@@ -23,25 +24,45 @@ envelope::Hello hello_to_client(const Options& options) {
 
 }  // namespace
 
-void LocalClients::apply_rules(Connection& connection) const {
-    connection.rules = rules_for(of_.options.locals, connection.arrival);
+base::Result<ClientRules> LocalClients::admit(const Arrival& who) const {
+    return admit_client(
+        of_.options, who,
+        rights_of_member(who.certificate(), of_.revocations, of_.options, of_.forwarder.table()));
+}
+
+void LocalClients::apply_rules(Connection& connection) {
+    if (connection.arrival.by != Entry::local_listener || !connection.terminal.up()) {
+        return;
+    }
+    const base::Result<ClientRules> rules = admit(connection.arrival);
+    Refused why = rules ? std::nullopt : Refused(rules.error().detail);
+    for (const std::string& name : of_.services.attachments().names(connection.terminal.id())) {
+        why = why || !*rules ? why : router::why_not_attach(**rules, name);
+    }
+    if (why) {
+        return refuse(connection, *why);
+    }
+    connection.rules = *rules;
     connection.forwarding.allowed_destination.clear();
     connection.forwarding.own_source.clear();
 }
 
-Refused LocalClients::why_not_connect(const Arrival& who, std::string_view token,
-                                      std::string_view destination, const std::string& terminal,
-                                      base::Instant now) {
+Refused LocalClients::why_no_stream(const Arrival& who, std::string_view destination) const {
+    const base::Result<ClientRules> rules = admit(who);
+    if (!rules) {
+        return rules.error().detail;
+    }
+    // Whoever has a ticket was called.
+    return *rules && !envelope::read_ticket(destination)
+               ? why_not_send(**rules, destination, of_.options.machine)
+               : std::nullopt;
+}
+
+Refused LocalClients::why_not_connect(const Arrival& who, std::string_view destination,
+                                      const std::string& terminal, base::Instant now) {
     destination = envelope::split_port(destination).address;
-    const TerminalRules* rules = rules_for(of_.options.locals, who);
-    Refused why = rules != nullptr ? router::why_not_connect(*rules, who, token) : std::nullopt;
-    if (!why && envelope::read_ticket(destination)) {
-        return std::nullopt;  // whoever has it was called
-    }
-    if (!why && rules != nullptr && !may_send(*rules, destination, of_.options.machine)) {
-        why = not_sent_to(destination);
-    }
-    if (!why) {
+    Refused why = why_no_stream(who, destination);
+    if (!why && !envelope::read_ticket(destination)) {
         const std::string_view address = destination.substr(0, destination.find('#'));
         why = why_not_reach(of_.options, {.address = envelope::split_address(address)}, {});
     }
@@ -88,13 +109,14 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
                   "services attach at a local terminal; this one is for routers");
         return;
     }
+    connection.arrival.token = hello.token;
     if (hello.session.size() >= session_size_min) {
         connection.session = envelope::sha256_hex(hello.session);
         connection.terminal.output().keep_taken();
     }
     if (!hello.connect.empty() || !hello.accept.empty()) {
         const std::string& destination = hello.connect.empty() ? hello.accept : hello.connect;
-        if (const Refused why = why_not_connect(connection.arrival, hello.token, destination,
+        if (const Refused why = why_not_connect(connection.arrival, destination,
                                                 connection.terminal.name(), of_.now)) {
             refuse(connection, *why);
         } else {
@@ -103,13 +125,12 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
         }
         return;
     }
-    if (connection.rules != nullptr) {
-        if (const Refused why =
-                router::why_not_connect(*connection.rules, connection.arrival, hello.token)) {
-            refuse(connection, *why);
-            return;
-        }
+    const base::Result<ClientRules> rules = admit(connection.arrival);
+    if (!rules) {
+        refuse(connection, rules.error().detail);
+        return;
     }
+    connection.rules = *rules;
     if (const Refused why = why_not_attach(connection, hello.services)) {
         refuse(connection, *why);
         return;
@@ -244,7 +265,7 @@ std::vector<LocalClients::Connect> LocalClients::take_connects() {
             all.push_back({id, client->owner, is_accepting ? client->accept : client->connect,
                            hello_to_client(of_.options), is_accepting, !client->session.empty()});
             if (!client->arrival.in_process) {
-                all.back().terminal = client->arrival.terminal;
+                all.back().arrival = std::make_shared<Arrival>(client->arrival);
             }
         }
     }

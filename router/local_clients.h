@@ -13,8 +13,10 @@
 #include <vector>
 
 #include "envelope/hello.h"
+#include "router/connections/client_admission.h"
 #include "router/forwarding/forwarder.h"
 #include "router/graceful_restart.h"
+#include "router/links/revocations.h"
 #include "router/services/local_services.h"
 
 namespace jetway::router {
@@ -31,6 +33,7 @@ public:
         Calls& calls;
         Farm& farm;
         GracefulRestart& restart;
+        const Revocations& revocations;
         // It ends a connection with GOODBYE.
         std::function<void(Connection&, std::string_view code, std::string_view why)> close;
         std::function<void()> refresh_table;
@@ -38,14 +41,15 @@ public:
     };
     explicit LocalClients(Parts parts) : of_(std::move(parts)) {}
 
-    // Gives the connection the rules that apply to it now. Its services stay attached, and its next
-    // envelope is checked with the new rules.
-    void apply_rules(Connection& connection) const;
-    // Why somebody who connects like `who`, and gives this token, may not open a byte stream to
-    // `destination`. The refusal is counted. `terminal` says where they connect.
-    Refused why_not_connect(const Arrival& who, std::string_view token,
-                            std::string_view destination, const std::string& terminal,
-                            base::Instant now);
+    // See admit_client().
+    base::Result<ClientRules> admit(const Arrival& who) const;
+    // Gives a client the rules that apply to it now, or ends it if its HELLO would now be refused.
+    void apply_rules(Connection& connection);
+    // Why this client may not have a byte stream to `destination`.
+    Refused why_no_stream(const Arrival& who, std::string_view destination) const;
+    // The same for a new stream. The refusal is counted. `terminal` says where the client connects.
+    Refused why_not_connect(const Arrival& who, std::string_view destination,
+                            const std::string& terminal, base::Instant now);
 
     void on_hello(Connection& connection, const envelope::Hello& hello);
     void on_attach(Connection& connection, base::ByteView body);
@@ -74,7 +78,7 @@ public:
         envelope::Hello hello;
         bool is_accepting = false;              // `accept`: the handler of `service` will join it
         bool can_retry = false;                 // it makes its call again if the router restarts
-        std::optional<std::string> terminal{};  // see StreamCaller
+        std::shared_ptr<const Arrival> arrival{};  // see StreamCaller::client
     };
     // Returns the clients that have sent nothing but their HELLO, as they must.
     std::vector<Connect> take_connects();

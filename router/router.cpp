@@ -66,7 +66,7 @@ Router::Router(Options options, base::Random random, base::Instant now,
              forwarder_.counters(), calls_, forwarder_, feed_.reports()},
             now),
       clients_({options_, now_, connections_, services_, forwarder_, calls_, farm_, restart_,
-                std::bind_front(&Router::close, this), [this] { refresh(); },
+                revocations(), std::bind_front(&Router::close, this), [this] { refresh(); },
                 [this] { record_services(); }}),
       streams_(options_, connections_, paths_, gossip_, traffic_),
       stream_transport_(options_, gossip_, paths_, streams_, tunnels_, now_,
@@ -187,7 +187,6 @@ TerminalId Router::accepted(Arrival arrival, base::Instant now) {
     if (connection == nullptr) {
         return 0;
     }
-    clients_.apply_rules(*connection);
     connections_.arm(*connection);
     limits_.on_accepted(*connection, now);
     return connection->terminal.id();
@@ -951,13 +950,25 @@ void Router::reconfigure(Options options, base::Instant now) {
     peering_.reconfigure(now);
     stream_transport_.reconfigure();
     topics_.reconfigure();
-    if (options_.access != options.access || options_.locals != options.locals) {
-        stream_ends_.apply_access_rules();
+    if (options_.access != options.access || options_.locals != options.locals ||
+        options_.accounts != options.accounts) {
+        stream_ends_.apply_access_rules(std::bind_front(&LocalClients::why_no_stream, &clients_));
     }
     deploy_services();
     record({Event::reconfigure, {}, {}});
     apply_mesh_role();
     refresh();
+}
+
+void Router::review_certified_clients(base::Instant now) {
+    begin_call(now);
+    connections_.for_each([this](Connection& connection) {
+        if (!connection.arrival.certified.empty()) {
+            clients_.apply_rules(connection);
+        }
+    });
+    topics_.reconfigure();
+    stream_ends_.apply_access_rules(std::bind_front(&LocalClients::why_no_stream, &clients_));
 }
 
 void Router::set_links(std::vector<ConfiguredLink> links, base::Instant now) {

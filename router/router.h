@@ -218,11 +218,13 @@ public:
     }
 
     // See LocalClients.
-    Refused why_not_connect(const Arrival& who, std::string_view token,
-                            std::string_view destination, const std::string& terminal,
-                            base::Instant now) {
-        return clients_.why_not_connect(who, token, destination, terminal, now);
+    base::Result<ClientRules> admit(const Arrival& who) const { return clients_.admit(who); }
+    Refused why_not_connect(const Arrival& who, std::string_view destination,
+                            const std::string& terminal, base::Instant now) {
+        return clients_.why_not_connect(who, destination, terminal, now);
     }
+    // Call it after a revocation: it ends the clients and streams that have lost their rights.
+    void review_certified_clients(base::Instant now);
 
     // Shutdown, before the first step: asks clients to hold what they would send, and other machines
     // to go to other instances, or to wait. The services here go on, so that answers can pass.

@@ -41,6 +41,7 @@ struct AgentOptions {
     std::vector<std::string> forwards;  // LISTEN=SERVICE
     std::vector<std::string> proxies;
     std::vector<std::string> trusted_networks;
+    std::vector<std::string> trusted_users;
     std::vector<std::string> stray_words;
     std::string monitor;
     base::Duration timeout{};
@@ -111,7 +112,8 @@ std::string agent_deployment(const AgentOptions& options, const enrollment::Toke
                                     .seeds = token.addresses,
                                     .listen = options.listen,
                                     .state = "state",
-                                    .relays = false};
+                                    .relays = false,
+                                    .trusted_users = options.trusted_users};
     std::string text = joined.text();
     text += "    services: " + envelope::write_json(services) + "\n";
     text += "    forwards: " + envelope::write_json(forwards) + "\n";
@@ -300,6 +302,11 @@ void add_gateway_options(CLI::App& verb, AgentOptions& options) {
                     "an interface or address range that may use the forwards and the proxy; repeat "
                     "it for more")
         ->type_name("NETWORK")
+        ->allow_extra_args(false);
+    verb.add_option("--trusted-user", options.trusted_users,
+                    "a further user who may use the socket, the forwards and the proxy, or * for "
+                    "all; repeat it for more")
+        ->type_name("USER")
         ->allow_extra_args(false);
     verb.add_option("--monitor", options.monitor, "serve only /healthz, /readyz and /metrics here")
         ->type_name("LISTEN")

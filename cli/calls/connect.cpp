@@ -21,6 +21,8 @@
 #include "faces/console/text.h"
 #include "runtime/client/forwards.h"
 #include "runtime/client/service_dialler.h"
+#include "runtime/daemon/clients.h"
+#include "runtime/daemon/rights.h"
 #include "runtime/io/files/file.h"
 #include "runtime/io/lookup/lookup.h"
 #include "runtime/io/loop/signals.h"
@@ -79,6 +81,7 @@ int run_connect(const ConnectOptions& options) {
 
 struct ForwardOptions {
     RouterOptions router;
+    std::vector<std::string> trusted_users;
     std::string listen;
     std::string service;
 };
@@ -158,9 +161,22 @@ int run_forward(const ForwardOptions& options) {
                                   fail("connection to " + options.service, why);
                                   has_timed_out = has_timed_out || why.code == "timeout";
                               });
-    auto listener = io::Listener::open(
-        runtime.loop(), *at,
-        [&forwards](std::unique_ptr<io::Stream> program) { forwards.add(std::move(program)); });
+    config::MachineConfig own;
+    own.trusted_users = options.trusted_users;
+    const router::LocalAccounts accounts =
+        daemon::trusted_accounts(own, daemon::look_up_accounts(daemon::named_accounts(own)), true);
+    io::LocalPeers peers;
+    auto listener =
+        io::Listener::open(runtime.loop(), *at, [&](std::unique_ptr<io::Stream> program) {
+            const router::Arrival who = daemon::arrival_of_client(*program, peers);
+            if (const router::Refused why = router::is_of_this_machine(who)
+                                                ? router::why_not_trusted(accounts, who)
+                                                : std::nullopt) {
+                fail("connection to " + options.service, base::forbidden(*why));
+                return program->reset(base::forbidden(*why));
+            }
+            forwards.add(std::move(program));
+        });
     if (!listener) {
         return fail("forward to " + options.service, listener.error());
     }
@@ -197,8 +213,9 @@ void add_connect(CLI::App& verb, Context& context) {
 
 void add_forward(CLI::App& verb, Context& context) {
     verb.footer(
-        "Everybody who can connect to the port has your permissions. Ctrl-C ends it. To open a\n"
-        "port permanently, write `forwards:` into the deployment file.\n\n"
+        "Clients get your permissions. Of this machine's users, only you and root may connect.\n"
+        "An address beyond loopback admits every machine that reaches it. Ctrl-C ends it. To open\n"
+        "a port permanently, write `forwards:` into the deployment file.\n\n"
         "Examples:\n"
         "  jetway forward 15432 db\n"
         "  jetway forward 127.0.0.1:8080 web@machine-c\n"
@@ -209,6 +226,10 @@ void add_forward(CLI::App& verb, Context& context) {
     verb.add_option("SERVICE", options->service, "service or service@machine, perhaps with :port")
         ->required()
         ->check(connection_check());
+    verb.add_option("--trusted-user", options->trusted_users,
+                    "a further user who may connect, or * for all; repeat it for more")
+        ->type_name("USER")
+        ->allow_extra_args(false);
     add_router_options(verb, options->router);
     verb.callback([options, &context] { context.exit_code = run_forward(*options); });
 }

@@ -119,6 +119,11 @@ base::Result<void> write_installed_files(const CLI::App& app) {
 base::Result<void> load_installed_units() {
     base::Result<void> done = run_programs(
         {{"systemd-sysusers", installed_sysusers_file}, {"systemctl", "daemon-reload"}});
+    if (const std::string user = sudo_user(); done && !user.empty()) {
+        if (const auto added = run_programs({{"usermod", "-aG", "jetway", "--", user}}); !added) {
+            complain("warning: " + user + " can't offer services yet: " + added.error().detail);
+        }
+    }
     if (done && !io::is_missing(unfinished_install_file)) {
         done =
             run_programs({{"systemctl", "enable", "--force", "jetway.socket", "jetway.service"}});

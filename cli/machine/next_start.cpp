@@ -50,7 +50,7 @@ std::vector<config::Problem> why_no_start_here(const config::MachineConfig& mach
     }
     config::MachineConfig resolved = machine;
     bool can_read = true;
-    daemon::for_each_token_file(resolved, [&](std::string& path) {
+    daemon::for_each_token_file(resolved, [&](std::string& path, const std::string& /*token*/) {
         if (!path.empty()) {
             path = std::filesystem::path(file).parent_path() / path;
             can_read = can_read && (io::is_missing(path) || ::access(path.c_str(), R_OK) == 0);

@@ -1,5 +1,7 @@
 #include "cli/machine/systemd.h"
 
+#include <unistd.h>
+
 #include <cstdlib>
 #include <iomanip>
 #include <optional>
@@ -51,6 +53,11 @@ base::Result<std::string> run_system_program(const std::vector<std::string>& com
                            command.front() + " failed: " + (succeeded ? output : "it didn't end")};
     }
     return output;
+}
+
+std::string sudo_user() {
+    const char* name = ::getuid() == 0 ? std::getenv("SUDO_USER") : nullptr;
+    return name != nullptr && std::string_view(name) != "root" ? name : "";
 }
 
 bool run_systemctl(std::vector<std::string> arguments) {

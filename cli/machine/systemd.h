@@ -14,6 +14,9 @@ base::Result<std::string> run_system_program(const std::vector<std::string>& com
 // True if systemd runs, and the command has succeeded.
 bool run_systemctl(std::vector<std::string> arguments);
 
+// The user who has run this command with sudo. Empty if there is none, or if it is root.
+std::string sudo_user();
+
 // A unit doesn't inherit the environment of the user's shell. The packaged units read this file.
 inline constexpr const char* packaged_proxy_file = "/etc/jetway/proxy.env";
 

@@ -49,14 +49,17 @@ std::string state_folder(const std::string& file) {
 }
 
 std::string deployment_text(const NewMachine& machine) {
-    return config::JoinedFile{.machine = machine.name,
-                              .issuer = machine.issuer,
-                              .seeds = machine.seeds,
-                              .listen = machine.listen,
-                              .state = state_setting(machine.file),
-                              .lifetime = machine.lifetime,
-                              .relays = machine.relays,
-                              .second_listen = machine.second_listen}
+    const std::string user = sudo_user();
+    return config::JoinedFile{
+        .machine = machine.name,
+        .issuer = machine.issuer,
+        .seeds = machine.seeds,
+        .listen = machine.listen,
+        .state = state_setting(machine.file),
+        .lifetime = machine.lifetime,
+        .relays = machine.relays,
+        .second_listen = machine.second_listen,
+        .trusted_users = user.empty() ? std::vector<std::string>() : std::vector{user}}
         .text();
 }
 

@@ -243,6 +243,12 @@ void DebugSession::run_line(const LineReader::Line& line) {
         end_answer();
         return;
     }
+    // Any web page can make a browser post lines to a port, and this field comes before them.
+    if (base::lower_case(words.front()) == "host:") {
+        refuse("this is a debug terminal, and no HTTP server");
+        ended_ = true;
+        return;
+    }
     if (!admitted_ && words.front() != "quit" && words.front() != "help") {
         take_token(words);
         return;

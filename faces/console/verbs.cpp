@@ -243,8 +243,7 @@ const std::vector<Verb>& own_verbs() {
                      json_option},
          .make = make_drain},
         {.name = "register",
-         .more = "It stays registered until `deregister`. It outlives a restart if the\n"
-                 "deployment file has `state`, and there is no --lease.\n",
+         .more = "It stays registered until `deregister`. Without --lease, it outlives a restart.\n",
          .examples = {"register db tcp://127.0.0.1:5432",
                       "register cache tcp://127.0.0.1:6379 --check redis",
                       "register db unix:///run/db.sock --weight 2 --version v2",

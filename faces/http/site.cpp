@@ -102,12 +102,12 @@ std::optional<HttpResponse> why_not(const HttpRequest& request, const Entrance& 
     return std::nullopt;
 }
 
-bool has_token(const HttpRequest& request, const std::string& token) {
-    constexpr std::string_view scheme = "Bearer ";
-    const std::string* given = request.head.only("authorization");
-    return token.empty() ||
-           (given != nullptr && equal_ignoring_case(given->substr(0, scheme.size()), scheme) &&
-            envelope::same_secret(token, std::string_view(*given).substr(scheme.size())));
+HttpResponse token_needed(const std::string& what) {
+    HttpResponse refused =
+        http_error(401, "forbidden",
+                   what + " needs this listener's token: send `Authorization: Bearer TOKEN`");
+    refused.fields.emplace_back("WWW-Authenticate", "Bearer, Basic realm=\"Jetway\"");
+    return refused;
 }
 
 // Arguments come in the query, or as a JSON object in the body.
@@ -245,6 +245,22 @@ std::string metrics_path(const std::vector<std::string>& capabilities, std::stri
                : found->substr(mark.size() - 1);
 }
 
+bool has_token(const HttpRequest& request, const Entrance& entrance) {
+    const std::string* field = request.head.only("authorization");
+    if (field == nullptr || entrance.token.empty()) {
+        return false;
+    }
+    const std::string scheme = field->substr(0, field->find(' '));
+    std::string given = field->substr(field->find(' ') + 1);
+    if (equal_ignoring_case(scheme, "Basic")) {
+        given = base::as_text(envelope::from_base64(given).value_or(base::Bytes()));
+        given.erase(0, given.find(':') + 1);
+    } else if (!equal_ignoring_case(scheme, "Bearer")) {
+        return false;
+    }
+    return envelope::same_secret(entrance.token, given);
+}
+
 std::variant<Question, HttpResponse> read(const HttpRequest& request, const Visitor& visitor,
                                           const Entrance& entrance) {
     if (std::optional<HttpResponse> refused = why_not(request, entrance)) {
@@ -257,6 +273,10 @@ std::variant<Question, HttpResponse> read(const HttpRequest& request, const Visi
     const std::string& method = request.head.method;
     const bool reads = method == "GET" || method == "HEAD";
     const std::string& path = query->path;
+    if (!visitor.why_not_read.empty() && path != "/healthz" && path != "/readyz") {
+        return entrance.token.empty() ? http_error(403, "forbidden", visitor.why_not_read)
+                                      : token_needed("this client");
+    }
     Question question;
     if (std::optional<HttpResponse> file = page_response(path)) {
         return reads ? std::move(*file) : not_allowed("GET, HEAD", "expected GET");
@@ -287,12 +307,8 @@ std::variant<Question, HttpResponse> read(const HttpRequest& request, const Visi
             if (!visitor.may_change) {
                 return http_error(403, "forbidden", visitor.why_not);
             }
-            if (!has_token(request, entrance.token)) {
-                HttpResponse refused = http_error(
-                    401, "forbidden",
-                    "a change needs this listener's token: send `Authorization: Bearer TOKEN`");
-                refused.fields.emplace_back("WWW-Authenticate", "Bearer");
-                return refused;
+            if (!entrance.token.empty() && !has_token(request, entrance)) {
+                return token_needed("a change");
             }
         }
         return question;

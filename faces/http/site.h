@@ -32,6 +32,7 @@ namespace jetway::http {
 struct Visitor {
     bool may_change = false;  // the router
     std::string why_not{};    // if it may not
+    std::string why_not_read{};  // if it may only ask for /healthz and /readyz
 };
 
 // Rules of the listener where a request came in.
@@ -40,7 +41,7 @@ struct Entrance {
     // a web page could let its own name lead to this address, and then use the router.
     std::vector<std::string> names{};
     bool any_name = false;
-    std::string token{};  // each change needs it; empty: none
+    std::string token{};  // it admits a visitor, and each change needs it; empty: none
     // Only /healthz, /readyz and this router's own /metrics are served.
     bool is_monitor = false;
     // /readyz also fails while this function returns a reason.
@@ -63,6 +64,10 @@ struct Question {
 // The path of the metrics that an instance offers by its capability `metrics=/PATH`; empty if it
 // offers none.
 std::string metrics_path(const std::vector<std::string>& capabilities, std::string_view address);
+
+// True if the listener has a token, and the request gives it: as a bearer token, or from a browser as
+// the password of any user.
+bool has_token(const HttpRequest& request, const Entrance& entrance);
 
 // Returns the question to a router, or the response if no router is needed.
 std::variant<Question, HttpResponse> read(const HttpRequest& request, const Visitor& visitor,

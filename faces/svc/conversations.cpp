@@ -130,12 +130,14 @@ std::string Conversation::status() const {
            std::to_string(answers_.size()) + '\n';
 }
 
-base::Result<void> Conversation::request(base::Bytes data, base::Instant now) {
+base::Result<void> Conversation::request(base::Bytes data, const Client& writer,
+                                         base::Instant now) {
     if (pending_.size() + answers_.size() >= most_requests || unread_ > most_unread) {
         return error("EAGAIN", "too many answers of this conversation wait to be read");
     }
     ServiceRequest request{remote(),           std::move(data),   settings_.headers,
                            settings_.reply_to, settings_.timeout, owner_};
+    request.client = &writer;
     request.is_detached = [this] { return is_detached(); };
     if (!settings_.reply_to.empty()) {
         ++sent_;

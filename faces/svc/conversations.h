@@ -49,7 +49,7 @@ public:
     std::string status() const;
 
     // Fails with EAGAIN if too much is pending or unread, or like ServiceClient.
-    base::Result<void> request(base::Bytes data, base::Instant now);
+    base::Result<void> request(base::Bytes data, const Client& writer, base::Instant now);
     // The next answer, or the rest of it. An answer can be an error.
     std::optional<base::Result<base::Bytes>> take(std::size_t bytes);
     // True if nothing is pending or unread.

@@ -5,10 +5,12 @@
 #include <cstddef>
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 
-#include "router/connections/arrival.h"
+#include "base/result.h"
+#include "router/connections/permissions.h"
 
 namespace jetway::svc {
 
@@ -62,6 +64,15 @@ struct Client {
     bool may_change = false;  // may write to `route/ctl` and the like
     std::string last_error;   // of its commands
     std::shared_ptr<Owner> owner = std::make_shared<Owner>();
+    std::shared_ptr<const router::TerminalRules> rules{};  // see router::admit_client()
+    std::string home{};                                    // this machine
+    std::set<std::string> mounted{};                       // the 9P services that it has entered
+
+    base::Result<void> check_call(std::string_view destination) const {
+        const router::Refused why =
+            rules ? router::why_not_send(*rules, destination, home) : std::nullopt;
+        return why ? base::Error{"EACCES", "forbidden: " + why->text} : base::Result<void>();
+    }
 
     // True if both see the same conversations. All connections of a user of this machine do. Over
     // TCP, where the user isn't known, each connection has its own.

@@ -48,6 +48,13 @@ base::Error to_error(base::ByteView raw) {
 }  // namespace
 
 base::Result<void> ServiceClient::send(const ServiceRequest& request, std::optional<RequestId> id) {
+    for (const std::string* to : {&request.destination, &request.reply_to}) {
+        if (request.client != nullptr && !to->empty()) {
+            if (base::Result<void> allowed = request.client->check_call(*to); !allowed) {
+                return allowed;
+            }
+        }
+    }
     base::Bytes number;
     base::Bytes headers;
     base::Bytes data;

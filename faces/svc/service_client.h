@@ -35,6 +35,7 @@ struct ServiceRequest {
     bool has_reader = false;       // a read waits for its answer
     // Asked when the request ends without an answer: true if the service shall still work on it.
     std::function<bool()> is_detached{};
+    const Client* client = nullptr;  // whose rules apply
 };
 
 class ServiceClient {

@@ -99,6 +99,7 @@ ServiceRequest RequestFile::take_request() {
     request.destination = destination_;
     request.data = std::move(data_);
     request.owner = client().owner;
+    request.client = &client();
     return request;
 }
 
@@ -200,7 +201,7 @@ void DataFile::take(base::Bytes data, const Reply<std::uint32_t>& reply) {
         return reply(error("EIDRM"));
     }
     const auto count = static_cast<std::uint32_t>(data.size());
-    const base::Result<void> sent = conversation_->request(std::move(data), tree().now());
+    const base::Result<void> sent = conversation_->request(std::move(data), client(), tree().now());
     reply(sent ? base::Result<std::uint32_t>(count) : sent.error());
 }
 

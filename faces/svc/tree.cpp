@@ -212,6 +212,15 @@ mounts::Mounts::Parent parent_of(const Location& at) {
     };
 }
 
+// The root of a 9P service, or of one of its instances. Null if the client may not call it.
+FilePtr enter_service(const Location& at, const std::string& service, const std::string& instance) {
+    if (!at.client->check_call(service)) {
+        return nullptr;
+    }
+    at.client->mounted.insert(service);
+    return at.tree.mounts()->root(service, instance, at.user, parent_of(at));
+}
+
 // /route/service/<name>/inst/<machine.n>/…
 FilePtr find_instance(const Location& at, const ServiceView& service) {
     const Path& path = at.path;
@@ -220,9 +229,7 @@ FilePtr find_instance(const Location& at, const ServiceView& service) {
         return nullptr;
     }
     if (at.tree.mounts() != nullptr && instance->ninep) {
-        return path.size() == 5
-                   ? at.tree.mounts()->root(service.name, path[4], at.user, parent_of(at))
-                   : nullptr;
+        return path.size() == 5 ? enter_service(at, service.name, path[4]) : nullptr;
     }
     if (path.size() == 5) {
         return directory(at);
@@ -245,7 +252,9 @@ FilePtr find_route(const Location& at) {
         return directory(at);
     }
     if (path[1] != "service") {
-        return path.size() == 2 ? find_in(route_files(), path[1], at) : nullptr;
+        return path.size() == 2 && at.client->check_call("router")
+                   ? find_in(route_files(), path[1], at)
+                   : nullptr;
     }
     const ServiceView* service = at.tree.service(path[2]);
     if (service == nullptr) {
@@ -354,7 +363,7 @@ std::unique_ptr<File> Tree::find(const Path& path, const std::shared_ptr<Client>
     if (mounts_ == nullptr || !found->is_ninep()) {
         return find_service(at);
     }
-    return path.size() == 1 ? mounts_->root(found->name, {}, user, parent_of(at)) : nullptr;
+    return path.size() == 1 ? enter_service(at, found->name, {}) : nullptr;
 }
 
 std::vector<std::string> Tree::list(const Path& path, const Client& client) const {

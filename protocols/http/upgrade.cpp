@@ -128,7 +128,10 @@ bool UpgradeServer::welcome(const std::string& origin) const {
         return [&with](const std::string& text) { return equal_ignoring_case(text, with); };
     };
     const auto& listed = policy_.origins;
+    const std::size_t port = origin.rfind(':');
+    const std::string any_port = (port > origin.find(':') ? origin.substr(0, port) : origin) + ":*";
     if (std::any_of(listed.begin(), listed.end(), same("*")) ||
+        std::any_of(listed.begin(), listed.end(), same(any_port)) ||
         std::any_of(listed.begin(), listed.end(), same(origin))) {
         return true;
     }

@@ -18,4 +18,8 @@ std::string owner_of(const Arrival& arrival) {
     return "address " + (base::is_loopback_host(host) ? "127.0.0.1" : host);
 }
 
+bool is_of_this_machine(const Arrival& arrival) {
+    return arrival.user || arrival.tcp_user || owner_of(arrival) == "address 127.0.0.1";
+}
+
 }  // namespace jetway::router

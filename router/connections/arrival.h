@@ -49,6 +49,10 @@ struct Arrival {
     std::int64_t certified_until = 0;
     envelope::Claims claims{};
     bool is_peer_overloaded = false;  // the dial took far longer than the round trip explains
+    // The rest is for clients.
+    std::string listener{};  // whose rules apply; if it is empty, those of `terminal` do
+    std::optional<SystemUser> tcp_user{};  // of a TCP connection from this machine, without groups
+    std::string token{};                   // that the client has given
 
     PeerCertificate certificate() const {
         return {certified, certificate_key, certified_since, certified_until, claims};
@@ -58,5 +62,6 @@ struct Arrival {
 // Who has the connection, for limits that all connections of one user or address share: "user 1000"
 // at a Unix socket, else "address 10.0.0.2". All loopback addresses are one.
 std::string owner_of(const Arrival& arrival);
+bool is_of_this_machine(const Arrival& arrival);
 
 }  // namespace jetway::router

@@ -126,7 +126,7 @@ struct Connection {
     std::string address;                   // client@machine
     std::string program;                   // as its HELLO says; may be empty
     base::Bytes source_entry;              // `source` and this address, as msgpack
-    const TerminalRules* rules = nullptr;  // of its local terminal, or null if it has none
+    std::shared_ptr<const TerminalRules> rules;  // see admit_client()
     std::string connect;                   // the service that its connection shall lead to
     std::string accept;                    // the destination whose handler shall join it
     bool knows_calls = false;              // it takes CANCEL and streamed calls

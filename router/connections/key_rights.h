@@ -5,8 +5,7 @@
 #include <algorithm>
 #include <string_view>
 
-#include "router/connections/options.h"
-#include "router/connections/permissions.h"
+#include "router/connections/client_admission.h"
 
 namespace jetway::router {
 
@@ -18,21 +17,20 @@ inline constexpr std::string_view hide_keys = "hideKeys";
 inline bool may_see_keys(const Options& options, const TerminalRules* rules,
                          std::string_view name) {
     if (name.empty()) {
-        return (rules == nullptr || !rules->send) &&
+        return (rules == nullptr || !rules->limits_destinations()) &&
                std::ranges::all_of(options.access.rules, &envelope::AccessRule::is_shared);
     }
     return (rules == nullptr || may_send(*rules, name, options.machine)) &&
            options.access.may_call(name, options.machine);
 }
 
-// For a client of HTTP or 9P. It must be on this machine, and pass the rules of the router's own
+// For a client of HTTP or 9P. Its user must be one of this machine, and get in at the router's own
 // socket without a token.
-inline bool may_visitor_see_keys(const Options& options, Arrival who, std::string_view name) {
-    who.in_process = false;  // the right to write doesn't lift these rules
-    const TerminalRules* rules = rules_for(options.locals, who);
-    return (who.user || owner_of(who) == "address 127.0.0.1") &&
-           (rules == nullptr || !why_not_connect(*rules, who, {})) &&
-           may_see_keys(options, rules, name);
+inline bool may_visitor_see_keys(const Options& options, const Arrival& who,
+                                 std::string_view name) {
+    const base::Result<ClientRules> rules = admit_client(
+        options, {.peer_address = who.peer_address, .user = who.user, .tcp_user = who.tcp_user});
+    return is_of_this_machine(who) && rules && may_see_keys(options, rules->get(), name);
 }
 
 }  // namespace jetway::router

@@ -61,6 +61,8 @@ struct Options {
     std::vector<ConfiguredService> services;
     std::vector<ConfiguredLink> links;
     std::vector<LocalTerminal> locals;  // local terminals that have rules
+    // Without them, as in the simulator, a listener without rules admits everybody.
+    std::optional<LocalAccounts> accounts{};
     // The machines that the deployment links with this one, no matter which end dials.
     std::vector<std::string> neighbours;
     // The only routers that may connect here. Without a value, any router may.

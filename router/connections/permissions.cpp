@@ -25,7 +25,7 @@ bool is_allowed(const TerminalRules& rules, const SystemUser& user) {
 const TerminalRules* rules_for(const std::vector<LocalTerminal>& locals, const Arrival& who) {
     if (who.by == Entry::local_listener && !who.in_process) {
         for (const LocalTerminal& local : locals) {
-            if (local.name == who.terminal) {
+            if (local.name == (who.listener.empty() ? who.terminal : who.listener)) {
                 return &local.rules;
             }
         }
@@ -35,8 +35,9 @@ const TerminalRules* rules_for(const std::vector<LocalTerminal>& locals, const A
 
 Refused why_not_connect(const TerminalRules& rules, const Arrival& arrival,
                         std::string_view token) {
-    if ((rules.users || rules.groups) && (!arrival.user || !is_allowed(rules, *arrival.user))) {
-        return (arrival.user ? "user " + std::to_string(arrival.user->uid) : "who isn't known") +
+    const std::optional<SystemUser>& user = arrival.user ? arrival.user : arrival.tcp_user;
+    if ((rules.users || rules.groups) && (!user || !is_allowed(rules, *user))) {
+        return (user ? "user " + std::to_string(user->uid) : "who isn't known") +
                " may not connect here: expected one of the `users` or `groups` that the "
                "deployment allows at this terminal";
     }
@@ -48,8 +49,11 @@ Refused why_not_connect(const TerminalRules& rules, const Arrival& arrival,
 }
 
 Refused why_not_attach(const TerminalRules& rules, std::string_view name) {
+    if (!rules.why_no_offers.empty()) {
+        return rules.why_no_offers;
+    }
     if (!rules.attach || envelope::matches_any(*rules.attach, name)) {
-        return std::nullopt;
+        return rules.member ? rules.member->why_not_offer(name) : std::nullopt;
     }
     return "`" + std::string(name) +
            "` may not be attached here: the deployment does not allow that name at this terminal";
@@ -92,9 +96,10 @@ Refused why_not_control_from(const ControlRights& rights, const Arrival& arrival
     return std::nullopt;
 }
 
-bool may_send(const TerminalRules& rules, std::string_view destination, std::string_view home) {
-    if (!rules.send) {
-        return true;
+Refused why_not_send(const TerminalRules& rules, std::string_view destination,
+                     std::string_view home) {
+    if (!rules.limits_destinations()) {
+        return std::nullopt;
     }
     // `web@machine-a#2` is an instance of `web@machine-a`.
     envelope::Address address =
@@ -102,12 +107,11 @@ bool may_send(const TerminalRules& rules, std::string_view destination, std::str
     if (address.machine.empty() && envelope::reserved_name(address.service)) {
         address.machine = home;
     }
-    return std::any_of(rules.send->begin(), rules.send->end(), [&](const std::string& pattern) {
-        return envelope::matches_address(pattern, address);
-    });
-}
-
-std::string not_sent_to(std::string_view destination) {
+    if (!rules.send || std::ranges::any_of(*rules.send, [&](const std::string& pattern) {
+            return envelope::matches_address(pattern, address);
+        })) {
+        return rules.member ? rules.member->why_not_call(address.service) : std::nullopt;
+    }
     return "nothing may be sent from this terminal to `" +
            std::string(base::utf8_prefix(destination, envelope::max_address)) +
            "`: the deployment allows other destinations (allow.send)";

@@ -8,6 +8,8 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
+#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -19,6 +21,15 @@
 
 namespace jetway::router {
 
+// The reason for a refusal, or nothing if the action is allowed.
+using Refused = std::optional<base::Reason>;
+
+// The access rules of the member whose certificate a client has shown. Each function takes a service.
+struct MemberRights {
+    std::function<Refused(std::string_view)> why_not_call;
+    std::function<Refused(std::string_view)> why_not_offer;
+};
+
 // The rules of one local terminal. A missing rule allows everything.
 struct TerminalRules {
     std::string token;                               // HELLO must contain it, unless it is empty
@@ -28,22 +39,40 @@ struct TerminalRules {
     // one list is given, it decides alone.
     std::optional<std::vector<std::uint32_t>> users;
     std::optional<std::vector<std::uint32_t>> groups;
+    // Who gets in without being known: see client_admission.h.
+    enum class Open : std::uint8_t { to_nobody, to_other_machines, to_everybody };
+    Open open = Open::to_nobody;
+    bool needs_tls = false;
+    // admit_client() sets these two for one client.
+    std::string why_no_offers{};
+    std::shared_ptr<const MemberRights> member{};
+
+    bool limits_destinations() const { return send || member; }
 
     friend bool operator==(const TerminalRules&, const TerminalRules&) = default;
 };
 
 struct LocalTerminal {
-    std::string name;  // in the deployment; empty for the default terminal
+    std::string name;  // see Arrival::listener; empty for the default terminal
     TerminalRules rules;
 
     friend bool operator==(const LocalTerminal&, const LocalTerminal&) = default;
 };
 
+// The accounts of this machine that have all rights where a listener has no rules.
+struct LocalAccounts {
+    // Only the system's router lets the other accounts call. A command has no deployment file.
+    enum class Kind : std::uint8_t { system, personal, command };
+    Kind kind = Kind::personal;
+    std::vector<std::uint32_t> users{};
+    std::optional<std::uint32_t> group{};  // `jetway`, at the system's router
+    bool trusts_all = false;
+
+    friend bool operator==(const LocalAccounts&, const LocalAccounts&) = default;
+};
+
 // The rules of the local terminal where somebody has connected, or nullptr if there are none.
 const TerminalRules* rules_for(const std::vector<LocalTerminal>& locals, const Arrival& who);
-
-// The reason for a refusal, or nothing if the action is allowed.
-using Refused = std::optional<base::Reason>;
 
 inline base::Reason about_reply_to(const base::Reason& why) {
     return {"replyTo: " + why.text, why.cause};
@@ -58,8 +87,12 @@ Refused why_not_attach(const TerminalRules& rules, std::string_view name);
 
 // `destination` is the address that the client wrote. `home` is this machine: `router`, `echo` and
 // `client-…` without a machine mean those of this machine.
-bool may_send(const TerminalRules& rules, std::string_view destination, std::string_view home);
-std::string not_sent_to(std::string_view destination);  // the reason when that is false
+Refused why_not_send(const TerminalRules& rules, std::string_view destination,
+                     std::string_view home);
+inline bool may_send(const TerminalRules& rules, std::string_view destination,
+                     std::string_view home) {
+    return !why_not_send(rules, destination, home);
+}
 
 // Who may change the router, for example drain it.
 struct ControlRights {

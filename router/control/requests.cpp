@@ -43,7 +43,7 @@ ControlRequest from_envelope(ControlRequest request, const RouterState& router,
         request.may_see_keys = [&router, id = transit.from](std::string_view name) {
             const Connection* from = router.connections.find(id);
             return from != nullptr && !from->terminal.is_router() &&
-                   may_see_keys(router.options, from->rules, name);
+                   may_see_keys(router.options, from->rules.get(), name);
         };
         return request;
     }

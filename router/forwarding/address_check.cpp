@@ -122,26 +122,30 @@ std::optional<AddressCheck::Wrong> AddressCheck::check_answer_address(Transit& t
 }
 
 // Checks the terminal's rules, which say where its services may send. `echo` sends the service's
-// own data to `replyTo`, so that address must be allowed, too.
+// own data to `replyTo`, so that address must be allowed, too. A member's rules always apply to both,
+// and their verdict can change with a policy.
 std::optional<AddressCheck::Wrong> AddressCheck::check_destination(Connection& from,
                                                                    const Transit& transit) {
     const envelope::EnvelopeView& view = transit.view;
-    if (!from.rules->send || (!from.forwarding.allowed_destination.empty() &&
-                              view.destination == from.forwarding.allowed_destination)) {
+    if (!from.rules->limits_destinations() ||
+        (!from.forwarding.allowed_destination.empty() &&
+         view.destination == from.forwarding.allowed_destination)) {
         return std::nullopt;
     }
     if (asks_own_router(view, options_.machine) && traits_of_(view.data).is_open_to_all &&
         (view.reply_to.empty() || view.reply_to == from.address)) {
         return std::nullopt;
     }
-    const bool reflected = envelope::split_address(view.destination).service == "echo";
-    const bool elsewhere = reflected && !view.reply_to.empty() && view.reply_to != from.address &&
-                           !may_send(*from.rules, view.reply_to, options_.machine);
-    if (elsewhere || !may_send(*from.rules, view.destination, options_.machine)) {
-        return because(Refusal::forbidden,
-                       not_sent_to(elsewhere ? view.reply_to : view.destination));
+    const bool checks_both =
+        from.rules->member || envelope::split_address(view.destination).service == "echo";
+    Refused why = checks_both && !view.reply_to.empty() && view.reply_to != from.address
+                      ? why_not_send(*from.rules, view.reply_to, options_.machine)
+                      : std::nullopt;
+    why = why ? why : why_not_send(*from.rules, view.destination, options_.machine);
+    if (why) {
+        return because(Refusal::forbidden, *why);
     }
-    if (!reflected) {
+    if (!checks_both) {
         from.forwarding.allowed_destination = view.destination;
     }
     return std::nullopt;
@@ -165,7 +169,7 @@ std::optional<AddressCheck::Wrong> AddressCheck::check_request(const Connection&
         return because(Refusal::too_large, asked.why_too_long);
     }
     if (const std::optional<std::string>& name = asked.topic_name) {
-        if (!may_see_keys(options_, from.rules, *name)) {
+        if (!may_see_keys(options_, from.rules.get(), *name)) {
             return ask_to_hide_keys(transit, with_hidden_keys_);
         }
         transit.is_protected |=

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "router/connections/arrival.h"
 #include "router/forwarding/forwarder.h"
 
 namespace jetway::router {
@@ -21,8 +22,8 @@ struct StreamCaller {
     bool is_authorized = false;
     std::string traceparent{};  // of that envelope
     std::string named{};        // see StreamTarget
-    // The local terminal whose `allow.send` applies for as long as the stream lasts.
-    std::optional<std::string> terminal{};
+    // The program, if its listener's rules apply for as long as the stream lasts.
+    std::shared_ptr<const Arrival> client{};
     bool is_query = false;  // see router/table/queries.h
 
     friend bool operator==(const StreamCaller&, const StreamCaller&) = default;

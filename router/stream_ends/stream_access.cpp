@@ -48,13 +48,4 @@ Refused why_forbidden(const Options& options, const StreamUse& use) {
     return why ? why : access.why_not_offer(use.service, provider);
 }
 
-Refused why_not_from_terminal(const Options& options, const std::string& terminal,
-                              std::string_view destination) {
-    const TerminalRules* rules =
-        rules_for(options.locals, {.peer_address = {}, .terminal = terminal});
-    return rules == nullptr || may_send(*rules, destination, options.machine)
-               ? std::nullopt
-               : Refused(not_sent_to(destination));
-}
-
 }  // namespace jetway::router

@@ -36,8 +36,5 @@ struct StreamUse {
 bool takes_tunnel(const Options& options, const StreamUse& use);
 // Why the access rules don't allow the stream.
 Refused why_forbidden(const Options& options, const StreamUse& use);
-// The same for `allow.send` of the local terminal at which a program has opened a stream.
-Refused why_not_from_terminal(const Options& options, const std::string& terminal,
-                              std::string_view destination);
 
 }  // namespace jetway::router

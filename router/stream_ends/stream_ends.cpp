@@ -44,7 +44,7 @@ StreamEnds::Opened StreamEnds::connect(std::string_view destination, const Strea
         target->is_direct = true;
     }
     Opened end = connect(*target, caller, program);
-    if (end && caller.terminal) {
+    if (end && caller.client) {
         (*end)->record.asked_for = envelope::split_port(destination).address;
     }
     return end;
@@ -585,12 +585,11 @@ void StreamEnds::cut_if(const Why& why_cut) {
     }
 }
 
-void StreamEnds::apply_access_rules() {
-    cut_if([this](const StreamEnd::Record& record) {
+void StreamEnds::apply_access_rules(const ClientCheck& why_not_from) {
+    cut_if([&](const StreamEnd::Record& record) {
         Refused why = why_forbidden(of_.options, record.use);
         if (!why && record.attempts && !record.asked_for.empty()) {
-            why = why_not_from_terminal(of_.options, *record.attempts->caller.terminal,
-                                        record.asked_for);
+            why = why_not_from(*record.attempts->caller.client, record.asked_for);
         }
         return why ? std::optional(base::forbidden(*why)) : std::nullopt;
     });

@@ -119,7 +119,8 @@ public:
 
     // For Router. The route table must be up to date at turn().
     void on_table_changed() { has_new_table_ = true; }
-    void apply_access_rules();
+    using ClientCheck = std::function<Refused(const Arrival&, std::string_view destination)>;
+    void apply_access_rules(const ClientCheck& why_not_from);
     void close_idle();  // connections to the instances here, if a drain asks for it
     void close_demoted(const services::InstanceKey& standby);  // if its check asks for it
     void turn();

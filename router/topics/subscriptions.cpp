@@ -237,9 +237,9 @@ private:
 
 Refused Subscriptions::why_forbidden(const Connection& client, std::string_view name) const {
     const Options& options = context_.options;
-    return client.rules != nullptr && !router::may_send(*client.rules, name, options.machine)
-               ? not_sent_to(name)
-               : options.access.why_not_call(name, options.machine);
+    const Refused why =
+        client.rules ? why_not_send(*client.rules, name, options.machine) : std::nullopt;
+    return why ? why : options.access.why_not_call(name, options.machine);
 }
 
 void Subscriptions::refuse(Connection& client, std::uint64_t id, std::string_view verb,

@@ -9,6 +9,7 @@
 namespace jetway::daemon {
 
 namespace {
+constexpr const char* of_former_ca = "its certificate is from a CA that is no longer trusted here";
 constexpr int most_rounds = 8;  // in one turn, because effects can cause new effects
 constexpr base::Duration slow_handshake_time = std::chrono::seconds(12);
 constexpr base::Duration slow_peer_ttl = std::chrono::minutes(1);
@@ -154,10 +155,14 @@ Carriers::~Carriers() {
     router_.set_tcp_sampler({});
 }
 
-void Carriers::accept(router::Entry by, const std::string& terminal,
-                      std::unique_ptr<io::Stream> stream, const std::string& listener) {
-    router::Arrival from = arrival_of(by, *stream);
-    from.terminal = terminal;
+base::Result<router::ClientRules> Carriers::admit(const router::Arrival& who,
+                                                  const io::Stream& stream) const {
+    return tls_ && !stream.is_trusted_by(*tls_) ? base::Error{"forbidden", of_former_ca}
+                                                : router_.admit(who);
+}
+
+void Carriers::accept(router::Arrival from, std::unique_ptr<io::Stream> stream,
+                      const std::string& listener) {
     carry(router_.accepted(std::move(from), loop_.now()), std::move(stream), listener);
 }
 
@@ -181,12 +186,16 @@ void Carriers::set_link_rules(std::optional<std::set<std::string>> plain_listene
 void Carriers::check_link_rules(router::TerminalId id, const io::Stream& stream,
                                 const std::string& listener) {
     const router::Connection* connection = router_.connections().find(id);
-    if (connection == nullptr || connection->arrival.by == router::Entry::local_listener) {
+    if (connection == nullptr) {
         return;
     }
-    if (tls_ && !stream.is_trusted_by(*tls_)) {
-        router_.reauthenticate(id, "its certificate is from a CA that is no longer trusted here",
-                               loop_.now());
+    const bool is_trusted = !tls_ || stream.is_trusted_by(*tls_);
+    if (connection->arrival.by == router::Entry::local_listener) {
+        if (!is_trusted) {
+            router_.expel(id, of_former_ca, loop_.now());
+        }
+    } else if (!is_trusted) {
+        router_.reauthenticate(id, of_former_ca, loop_.now());
     } else if (!stream.encrypted() && ((tls_ && tls_->is_from_secret()) ||
                                        (plain_listeners_ && !plain_listeners_->contains(listener) &&
                                         !connection->terminal.dialled()))) {

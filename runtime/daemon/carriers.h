@@ -17,7 +17,7 @@
 #include "router/router.h"
 #include "runtime/io/loop/loop.h"
 #include "runtime/io/loop/timer.h"
-#include "runtime/io/sockets/stream.h"
+#include "runtime/io/sockets/local_peers.h"
 #include "runtime/transport/dialler.h"
 
 namespace jetway::daemon {
@@ -84,10 +84,13 @@ public:
     Carriers(const Carriers&) = delete;
     Carriers& operator=(const Carriers&) = delete;
 
-    // A new connection at a listener. `terminal` is the name of the local terminal in the
-    // deployment; empty for the default one. `listener` is the listener's key.
-    void accept(router::Entry by, const std::string& terminal, std::unique_ptr<io::Stream> stream,
+    // A new connection at the listener with this key.
+    void accept(router::Arrival from, std::unique_ptr<io::Stream> stream,
                 const std::string& listener = {});
+    // Router::admit() for a client whose certificate may be from a former CA.
+    base::Result<router::ClientRules> admit(const router::Arrival& who,
+                                            const io::Stream& stream) const;
+    io::LocalPeers& peers() { return peers_; }
     // Connects a terminal that the router has opened to its stream. With the id 0, it closes the stream.
     void carry(router::TerminalId id, std::unique_ptr<io::Stream> stream,
                const std::string& listener = {});
@@ -183,6 +186,7 @@ private:
     OnReport on_report_;
     std::shared_ptr<const io::TlsContext> tls_;
     transport::ProxySettings proxy_;
+    io::LocalPeers peers_;
     base::FailureLog failures_;
     io::Timer timer_;
     std::unordered_map<router::TerminalId, std::unique_ptr<Carrier>> carriers_;

@@ -30,10 +30,19 @@ router::Arrival arrival_of(router::Entry by, const io::Stream& stream) {
     return arrival;
 }
 
-router::Arrival arrival_of_client(const io::Stream& stream, bool write) {
-    router::Arrival arrival = arrival_of(router::Entry::local_listener, stream);
-    arrival.in_process = write && !arrival.user;
-    return arrival;
+router::Arrival arrival_of_client(const io::Stream& stream, io::LocalPeers& peers) {
+    constexpr std::uint32_t unknown_group = UINT32_MAX;
+    router::Arrival who = arrival_of(router::Entry::local_listener, stream);
+    if (const std::optional<uid_t> user = who.user ? std::nullopt : peers.user_of(stream)) {
+        who.tcp_user = {.uid = *user, .gid = unknown_group};
+    }
+    return who;
+}
+
+router::Arrival with_write_right(router::Arrival who, bool write,
+                                 const router::ClientRules& rules) {
+    who.in_process = write && !who.user && (!rules || rules->why_no_offers.empty());
+    return who;
 }
 
 std::optional<std::size_t> choose_to_leave(const std::vector<Seat>& seats, std::string_view owner) {

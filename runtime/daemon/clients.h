@@ -21,16 +21,20 @@
 #include "router/connections/process_figures.h"
 #include "router/router.h"
 #include "runtime/io/loop/timer.h"
-#include "runtime/io/sockets/stream.h"
+#include "runtime/io/sockets/local_peers.h"
 
 namespace jetway::daemon {
 
 // Describes the other end of a stream, as the kernel and TLS report it.
 router::Arrival arrival_of(router::Entry by, const io::Stream& stream);
 
-// The same for a client of 9P or HTTP, which may ask for changes to the router. On a Unix socket,
-// the rights of the client's user decide about them; elsewhere, the listener's `write` does.
-router::Arrival arrival_of_client(const io::Stream& stream, bool write);
+// The same for a client of a listener. It also finds the user behind a TCP connection from this
+// machine, so call it before the first read.
+router::Arrival arrival_of_client(const io::Stream& stream, io::LocalPeers& peers);
+
+// A client of 9P or HTTP may ask for changes to the router. On a Unix socket, the rights of its user
+// decide about them. Elsewhere it needs the listener's `write`, and the right to offer.
+router::Arrival with_write_right(router::Arrival who, bool write, const router::ClientRules& rules);
 
 class ClientStream {
 public:

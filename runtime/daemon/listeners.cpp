@@ -71,7 +71,26 @@ bool can_keep_sockets(const WantedListener& old, const WantedListener* fresh) {
     return fresh != nullptr && old.target.is_ipv6_only == fresh->target.is_ipv6_only;
 }
 
+// /svc is another way to call, so the limits of the router's own socket apply to this machine's
+// accounts there, too. They can't give that socket's token.
+config::LocalRules rules_of_ninep(const config::Listener& listener, config::LocalRules rules) {
+    const config::Address& at = listener.address;
+    if (!listener.token.empty() || listener.is_public ||
+        (!at.is_unix_socket() && !config::is_loopback_host(at.host))) {
+        rules = {};
+    } else if (!rules.token.empty() && !rules.users && !rules.groups) {
+        rules.users.emplace();
+    }
+    rules.token = listener.token;
+    rules.is_public = listener.is_public;
+    return rules;
+}
+
 }  // namespace
+
+std::string WantedListener::rules_key() const {
+    return !is_default ? key() : serves == Serves::ninep ? name_of(serves) : "";
+}
 
 std::string WantedListener::key() const {
     return std::string(name_of(serves)) + " " + target.endpoint.text();
@@ -82,14 +101,20 @@ std::vector<WantedListener> wanted_listeners(const config::MachineConfig& machin
     std::vector<WantedListener> wanted;
     const auto beside = [&](Serves serves, const std::string& path) {
         if (!socket.empty()) {
-            wanted.push_back({.serves = serves, .target = io::Endpoint::unix_socket(path)});
+            wanted.push_back({.serves = serves,
+                              .target = io::Endpoint::unix_socket(path),
+                              .rules = machine.socket_rules,
+                              .is_default = true});
         }
     };
     beside(Serves::services, socket);
     for (const config::LocalTerminalConfig& local : machine.locals) {
-        wanted.push_back(
-            {.serves = Serves::services, .target = local.address, .terminal = local.name});
+        wanted.push_back({.serves = Serves::services,
+                          .target = local.address,
+                          .terminal = local.name,
+                          .rules = local.rules});
         wanted.back().target.origins = local.origins;
+        wanted.back().target.needs_no_account = !local.rules.token.empty() || local.rules.is_public;
     }
     for (const config::Address& address : machine.listen) {
         if (const auto target = neighbour_listener(address, machine.listen)) {
@@ -97,20 +122,32 @@ std::vector<WantedListener> wanted_listeners(const config::MachineConfig& machin
         }
     }
     for (const config::Forward& forward : machine.forwards) {
-        wanted.push_back(
-            {.serves = Serves::forwards, .target = forward.listen, .service = forward.to});
+        wanted.push_back({.serves = Serves::forwards,
+                          .target = forward.listen,
+                          .service = forward.to,
+                          .rules = machine.socket_rules});
     }
     for (const config::Address& address : machine.names.proxy) {
-        wanted.push_back({.serves = Serves::proxy, .target = address});
+        wanted.push_back(
+            {.serves = Serves::proxy, .target = address, .rules = machine.socket_rules});
     }
     beside(Serves::ninep, config::ninep_socket(socket));
+    if (!socket.empty()) {
+        wanted.back().rules =
+            rules_of_ninep({.address = {.host = "localhost"}}, machine.socket_rules);
+    }
     beside(Serves::debug, config::debug_socket(socket));
     for (const config::Listener& ninep : machine.ninep) {
-        wanted.push_back({.serves = Serves::ninep, .target = ninep.address, .write = ninep.write});
+        wanted.push_back({.serves = Serves::ninep,
+                          .target = ninep.address,
+                          .write = ninep.write,
+                          .rules = rules_of_ninep(ninep, machine.socket_rules)});
     }
     for (const config::LocalTerminalConfig& debug : machine.debugs) {
-        wanted.push_back(
-            {.serves = Serves::debug, .target = debug.address, .terminal = debug.name});
+        wanted.push_back({.serves = Serves::debug,
+                          .target = debug.address,
+                          .terminal = debug.name,
+                          .rules = debug.rules});
     }
     // `init --file` and `join --file` set up further routers, with their state beside the file.
     const bool is_further_router = !machine.security.issuer.empty() && machine.state == "state";
@@ -130,6 +167,7 @@ std::vector<WantedListener> wanted_listeners(const config::MachineConfig& machin
                               .may_fail = !machine.admin.configured,
                               .entrance = entrance_of(http, machine.name),
                               .may_be_taken = is_further_router || has_neighbour_on_this_host});
+            wanted.back().rules.is_public = http.is_public;
         }
     }
     for (WantedListener& one : wanted) {

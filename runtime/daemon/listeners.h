@@ -40,8 +40,12 @@ struct WantedListener {
     http::Entrance entrance{};  // admin
     std::string service{};      // forwards: where its connections lead
     bool may_be_taken = false;  // admin: another router on this host probably has the port
+    config::LocalRules rules{};  // for all but neighbours
+    bool is_default = false;     // it is the router's own socket, or beside that
 
     std::string key() const;  // "neighbours 10.0.0.1:9001"
+    // The name of its rules in router::Options::locals.
+    std::string rules_key() const;
 };
 
 // The listeners of the deployment, and those that every router has at its Unix socket and beside

@@ -8,11 +8,13 @@
 #include <algorithm>
 #include <cerrno>
 #include <charconv>
+#include <cstdlib>
 #include <optional>
 #include <vector>
 
 #include "base/plain_text.h"
 #include "config/variables.h"
+#include "runtime/daemon/listeners.h"
 #include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
@@ -29,7 +31,8 @@ constexpr std::size_t most_entry = std::size_t{1} << 20U;  // bytes for a user's
 // Looks a name up by getpwnam_r(3) or getgrnam_r(3), with a buffer that grows as they need it.
 template <typename Entry, typename Look>
 std::optional<std::uint32_t> look_up(const std::string& name, Look look,
-                                     std::uint32_t Entry::*number) {
+                                     std::uint32_t Entry::*number,
+                                     const std::function<void(const Entry&)>& on_found = {}) {
     std::vector<char> room(4096);
     Entry entry{};
     Entry* found = nullptr;
@@ -38,7 +41,21 @@ std::optional<std::uint32_t> look_up(const std::string& name, Look look,
         room.resize(room.size() * 2);
         error = look(name.c_str(), &entry, room.data(), room.size(), &found);
     }
-    return error == 0 && found != nullptr ? std::optional(entry.*number) : std::nullopt;
+    if (error != 0 || found == nullptr) {
+        return std::nullopt;
+    }
+    if (on_found) {
+        on_found(entry);
+    }
+    return entry.*number;
+}
+
+constexpr const char* system_account = "jetway";  // the user and the group
+
+bool is_systems_router() {
+    static const bool is_system =
+        ::geteuid() == 0 || look_up(system_account, getpwnam_r, &::passwd::pw_uid) == ::geteuid();
+    return is_system;
 }
 
 std::optional<std::uint32_t> numeric_id(const std::string& text) {
@@ -94,18 +111,31 @@ Result<std::string> token_in(const std::string& path) {
     return text;
 }
 
-Result<router::TerminalRules> rules_of(const config::LocalRules& from, const Accounts& accounts) {
+// A router with a plaintext listener beyond loopback starts only with `insecure`. NetworkGuard judges
+// the other machines at forwards, the proxy and virtual IPs, which have the default socket's rules.
+router::TerminalRules::Open openness_of(const WantedListener& at) {
+    using Open = router::TerminalRules::Open;
+    const io::Endpoint& endpoint = at.target.endpoint;
+    if (at.rules.is_public) {
+        return Open::to_everybody;
+    }
+    if (at.serves == Serves::forwards || at.serves == Serves::proxy || at.is_default) {
+        return Open::to_other_machines;
+    }
+    return endpoint.kind == io::Endpoint::Kind::tcp && !at.target.is_encrypted() &&
+                   !base::is_loopback_host(endpoint.host)
+               ? Open::to_everybody
+               : Open::to_nobody;
+}
+
+Result<router::TerminalRules> rules_of(const WantedListener& at, const Accounts& accounts) {
+    const config::LocalRules& from = at.rules;
     router::TerminalRules rules;
     rules.token = from.token;
     rules.attach = from.attach;
     rules.send = from.send;
-    if (!from.token_file.empty()) {
-        Result<std::string> token = token_in(from.token_file);
-        if (!token) {
-            return token.error();
-        }
-        rules.token = std::move(*token);
-    }
+    rules.open = openness_of(at);
+    rules.needs_tls = at.target.is_encrypted();
     if (from.users) {
         Result<Ids> users = ids_of(*from.users, false, accounts);
         if (!users) {
@@ -140,6 +170,11 @@ Accounts named_accounts(const config::MachineConfig& machine) {
         }
     };
     add(accounts.groups, std::vector<std::string>{machine.control_group});
+    if (is_systems_router()) {
+        accounts.groups.try_emplace(system_account);
+    }
+    add(accounts.users,
+        std::vector<std::string>(machine.trusted_users.begin(), machine.trusted_users.end()));
     add(accounts.users, machine.socket_rules.users);
     add(accounts.groups, machine.socket_rules.groups);
     for (const auto* terminals : {&machine.locals, &machine.debugs}) {
@@ -155,45 +190,61 @@ Accounts look_up_accounts(Accounts accounts) {
     for (auto& [name, id] : accounts.users) {
         id = look_up(name, getpwnam_r, &::passwd::pw_uid);
     }
+    const std::function<void(const ::group&)> note_members = [&accounts](const ::group& group) {
+        for (char** name = group.gr_mem; name != nullptr && *name != nullptr; ++name) {
+            if (const auto id = look_up(*name, getpwnam_r, &::passwd::pw_uid)) {
+                accounts.jetway_members.push_back(*id);
+            }
+        }
+    };
     for (auto& [name, id] : accounts.groups) {
-        id = look_up(name, getgrnam_r, &::group::gr_gid);
+        id = look_up(name, getgrnam_r, &::group::gr_gid,
+                     name == system_account ? note_members : nullptr);
     }
     return accounts;
 }
 
-base::Result<void> look_up_rights(config::MachineConfig& machine, const Accounts& accounts) {
+router::LocalAccounts trusted_accounts(const config::MachineConfig& machine,
+                                       const Accounts& accounts, bool is_command) {
+    using Kind = router::LocalAccounts::Kind;
+    router::LocalAccounts trusted{.kind = is_command ? Kind::command : Kind::personal};
+    if (is_systems_router() && !is_command) {
+        trusted = {Kind::system, accounts.jetway_members, accounts.groups.at(system_account)};
+    }
+    trusted.users.insert(trusted.users.end(), {0, ::geteuid()});
+    const char* sudo = ::geteuid() == 0 ? std::getenv("SUDO_UID") : nullptr;
+    if (const std::optional<std::uint32_t> id = numeric_id(sudo != nullptr ? sudo : "")) {
+        trusted.users.push_back(*id);
+    }
+    for (const std::string& name : machine.trusted_users) {
+        trusted.trusts_all |= name == "*";
+        if (const Result<std::uint32_t> id = id_of(name, false, accounts)) {
+            trusted.users.push_back(*id);
+        }
+    }
+    return trusted;
+}
+
+base::Result<void> look_up_rights(config::MachineConfig& machine, const Accounts& accounts,
+                                  bool is_agent) {
+    Result<void> has_tokens;
+    for_each_token_file(machine, [&has_tokens](const std::string& path, std::string& token) {
+        const Result<std::string> read = path.empty() ? token : token_in(path);
+        has_tokens = has_tokens && !read ? read.error() : has_tokens;
+        token = read ? *read : token;
+    });
+    if (!has_tokens) {
+        return has_tokens;
+    }
     std::vector<router::LocalTerminal> locals;
-    const auto add = [&](const std::string& name, const config::LocalRules& from) -> Result<void> {
-        if (from.any()) {
-            Result<router::TerminalRules> rules = rules_of(from, accounts);
-            if (!rules) {
-                return Error{"config", "terminal `" + (name.empty() ? "local" : name) +
-                                           "`: " + rules.error().detail};
-            }
-            locals.push_back({name, std::move(*rules)});
+    for (const WantedListener& at : wanted_listeners(machine, "any", true)) {
+        Result<router::TerminalRules> rules = rules_of(at, accounts);
+        if (!rules) {
+            return Error{"config", "terminal `" + (at.terminal.empty() ? "local" : at.terminal) +
+                                       "`: " + rules.error().detail};
         }
-        return {};
-    };
-    if (const Result<void> added = add("", machine.socket_rules); !added) {
-        return added.error();
-    }
-    for (const config::LocalTerminalConfig& local : machine.locals) {
-        if (const Result<void> added = add(local.name, local.rules); !added) {
-            return added.error();
-        }
-    }
-    for (const config::LocalTerminalConfig& debug : machine.debugs) {
-        if (const Result<void> added = add(debug.name, debug.rules); !added) {
-            return added.error();
-        }
-    }
-    for (config::Listener& http : machine.admin.listen) {
-        if (!http.token_file.empty()) {
-            Result<std::string> token = token_in(http.token_file);
-            if (!token) {
-                return Error{"config", "admin.listen: " + token.error().detail};
-            }
-            http.token = std::move(*token);
+        if (at.serves != Serves::neighbours) {
+            locals.push_back({at.rules_key(), std::move(*rules)});
         }
     }
     router::ControlRights control;
@@ -207,19 +258,9 @@ base::Result<void> look_up_rights(config::MachineConfig& machine, const Accounts
         control.group = *group;
     }
     machine.router.locals = std::move(locals);
+    machine.router.accounts = trusted_accounts(machine, accounts, is_agent);
     machine.router.control = std::move(control);
     return {};
-}
-
-void keep_rules_of_removed_terminals(const config::MachineConfig& old,
-                                     config::MachineConfig& fresh) {
-    for (const router::LocalTerminal& terminal : old.router.locals) {
-        const auto has_name = [&terminal](const auto& one) { return one.name == terminal.name; };
-        if (!terminal.name.empty() && std::ranges::none_of(fresh.locals, has_name) &&
-            std::ranges::none_of(fresh.debugs, has_name)) {
-            fresh.router.locals.push_back(terminal);
-        }
-    }
 }
 
 }  // namespace jetway::daemon

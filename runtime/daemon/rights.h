@@ -15,6 +15,7 @@ namespace jetway::daemon {
 struct Accounts {
     std::map<std::string, std::optional<std::uint32_t>> users{};
     std::map<std::string, std::optional<std::uint32_t>> groups{};
+    std::vector<std::uint32_t> jetway_members{};  // of that group, also before their next login
 };
 
 // The users and groups that the rules call by name, not yet looked up.
@@ -22,29 +23,30 @@ Accounts named_accounts(const config::MachineConfig& machine);
 // It blocks for as long as a directory service such as LDAP takes. Any thread may call it.
 Accounts look_up_accounts(Accounts accounts);
 
-// Calls visit(path) for each token file. The path is empty where there is none.
+// Calls visit(path, token) for each token file. The path is empty where there is none.
 template <typename Visit>
 void for_each_token_file(config::MachineConfig& machine, const Visit& visit) {
-    visit(machine.socket_rules.token_file);
-    for (config::LocalTerminalConfig& local : machine.locals) {
-        visit(local.rules.token_file);
+    visit(machine.socket_rules.token_file, machine.socket_rules.token);
+    for (auto* terminals : {&machine.locals, &machine.debugs}) {
+        for (config::LocalTerminalConfig& terminal : *terminals) {
+            visit(terminal.rules.token_file, terminal.rules.token);
+        }
     }
-    for (config::LocalTerminalConfig& debug : machine.debugs) {
-        visit(debug.rules.token_file);
-    }
-    for (config::Listener& http : machine.admin.listen) {
-        visit(http.token_file);
+    for (auto* listeners : {&machine.admin.listen, &machine.ninep}) {
+        for (config::Listener& listener : *listeners) {
+            visit(listener.token_file, listener.token);
+        }
     }
 }
 
-// Sets `machine.router.locals` and `machine.router.control`. Root and the user of this process may
-// always connect. Error `config`: a user or group doesn't exist, or a token's file has more than
-// one line or can be read by others. Then nothing has changed.
-base::Result<void> look_up_rights(config::MachineConfig& machine, const Accounts& accounts);
+// Root, the user of this process, whoever has started it with sudo, and `trusted_users`.
+router::LocalAccounts trusted_accounts(const config::MachineConfig& machine,
+                                       const Accounts& accounts, bool is_command);
 
-// Programs stay connected when a reload removes or renames their terminal, so its rules must stay,
-// too. Call it after look_up_rights().
-void keep_rules_of_removed_terminals(const config::MachineConfig& old,
-                                     config::MachineConfig& fresh);
+// Reads the tokens, and sets `locals`, `accounts` and `control` of `machine.router`. Root and the user
+// of this process may always connect. Error `config`: a user or group doesn't exist, or a token's
+// file has more than one line or can be read by others.
+base::Result<void> look_up_rights(config::MachineConfig& machine, const Accounts& accounts,
+                                  bool is_agent = false);
 
 }  // namespace jetway::daemon

@@ -33,7 +33,7 @@ constexpr int invalid_configuration = 3;
 // Makes relative paths start at the deployment's folder.
 void resolve_token_files(const std::string& file, config::MachineConfig& machine) {
     const std::filesystem::path folder = std::filesystem::path(file).parent_path();
-    for_each_token_file(machine, [&folder](std::string& path) {
+    for_each_token_file(machine, [&folder](std::string& path, const std::string& /*token*/) {
         if (!path.empty()) {
             path = (folder / path).string();
         }
@@ -121,7 +121,9 @@ base::Result<config::MachineConfig> load_again(const RunOptions& options,
     }
     const io::TlsFiles tls = certificate_files(*fresh, io::folder_of(options.file));
     std::vector<std::string> paths = {tls.ca, tls.certificate, tls.key};
-    for_each_token_file(*fresh, [&paths](const std::string& path) { paths.push_back(path); });
+    for_each_token_file(*fresh, [&paths](const std::string& path, const std::string& /*token*/) {
+        paths.push_back(path);
+    });
     for (const std::string& path : paths) {
         if (const base::Result<void> regular = io::refuse_special_file(path); !regular) {
             return regular.error();

@@ -178,6 +178,9 @@ void Server::carry_out(const router::Router::Effects& effects) {
     if (effects.has_new_state) {
         issuer_role_.on_records();
         state_.on_change();
+        if (router_.revocations().digest() != reviewed_revocations_) {
+            review_timer_.set(loop_.now());
+        }
     }
     if (effects.has_new_members) {
         state_.on_members_change();
@@ -200,7 +203,9 @@ base::Result<std::unique_ptr<Server>> Server::start(io::Loop& loop, Options opti
                                                                        : options.socket,
         options.machine.name);
     const Accounts accounts = look_up_accounts(named_accounts(options.machine));
-    if (const base::Result<void> known = look_up_rights(options.machine, accounts); !known) {
+    if (const base::Result<void> known =
+            look_up_rights(options.machine, accounts, !options.agent.empty());
+        !known) {
         return known.error();
     }
     const std::size_t wanted = options.machine.router.terminals;
@@ -388,6 +393,20 @@ void Server::apply_listener_rules() {
     carriers_.set_link_rules(plain_link_listeners(listeners, inner_tls()));
     admin_.apply_listener_rules(listeners);
     ninep_.apply_listener_rules(listeners);
+    debug_.apply_listener_rules();
+}
+
+// A revocation or a new `mesh.yml` can take away the rights that a client has by its certificate.
+void Server::review_clients() {
+    reviewed_revocations_ = router_.revocations().digest();
+    const auto listeners = listeners_of(options_.machine);
+    if (std::ranges::any_of(listeners, [](const WantedListener& at) {
+            return at.serves != Serves::neighbours && at.target.is_encrypted();
+        })) {
+        router_.review_certified_clients(loop_.now());
+        apply_listener_rules();
+        carriers_.turn();
+    }
 }
 
 void Server::set_targets(const config::MachineConfig& machine) {
@@ -407,30 +426,30 @@ void Server::set_targets(const config::MachineConfig& machine) {
 }
 
 void Server::accept(const WantedListener& at, std::unique_ptr<io::Stream> stream) {
+    if (at.serves == Serves::neighbours) {
+        if (stream->encrypted() && stream->peer_certificate() == nullptr) {
+            return issuing_.accept(std::move(stream));
+        }
+        router::Arrival neighbour = arrival_of(router::Entry::network_listener, *stream);
+        return carriers_.accept(std::move(neighbour), std::move(stream), at.key());
+    }
+    router::Arrival who = arrival_of_client(*stream, carriers_.peers());
+    who.terminal = at.terminal;
+    who.listener = at.rules_key();
     switch (at.serves) {
         case Serves::ninep:
-            ninep_.accept(std::move(stream), at.write, at.key());
-            break;
+            return ninep_.accept(std::move(stream), std::move(who), at);
         case Serves::debug:
-            debug_.accept(std::move(stream), at.terminal);
-            break;
+            return debug_.accept(std::move(stream), std::move(who));
         case Serves::forwards:
-            streams_.forward(std::move(stream), at.service);
-            break;
+            return streams_.forward(std::move(stream), at.service, std::move(who));
         case Serves::proxy:
-            local_proxy_.accept(std::move(stream), options_.machine.handshakes);
-            break;
+            return local_proxy_.accept(std::move(stream), std::move(who),
+                                       options_.machine.handshakes);
         case Serves::admin:
-            admin_.accept(std::move(stream), at.write, at.entrance, at.key());
-            break;
+            return admin_.accept(std::move(stream), std::move(who), at);
         default:
-            if (at.serves != Serves::services && stream->encrypted() &&
-                stream->peer_certificate() == nullptr) {
-                return issuing_.accept(std::move(stream));
-            }
-            carriers_.accept(at.serves == Serves::services ? router::Entry::local_listener
-                                                           : router::Entry::network_listener,
-                             at.terminal, std::move(stream), at.key());
+            return carriers_.accept(std::move(who), std::move(stream), at.key());
     }
 }
 
@@ -471,6 +490,7 @@ void Server::reconfigure(config::MachineConfig fresh) {
     router_.reconfigure(std::move(options), loop_.now());
     if (has_new_access) {
         ninep_.apply_access_rules();
+        review_timer_.set(loop_.now());
     }
     discovery_.set_tls(config::uses_tls(options_.machine) ? tls_ : nullptr);
 }
@@ -496,10 +516,10 @@ base::Result<void> Server::apply(config::MachineConfig own, const Accounts& acco
     if (!changes.problems.empty()) {
         return base::Error{"reload", changes.problems.front()};
     }
-    if (const base::Result<void> known = look_up_rights(own, accounts); !known) {
+    if (const base::Result<void> known = look_up_rights(own, accounts, !options_.agent.empty());
+        !known) {
         return known.error();
     }
-    keep_rules_of_removed_terminals(own_config_, own);
     config::MachineConfig fresh = mesh_config_.in_force().combine(own);
     if (const base::Result<void> allowed = check_listeners(fresh); !allowed) {
         return allowed.error();

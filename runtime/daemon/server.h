@@ -117,6 +117,7 @@ private:
     base::Result<void> check_listeners(const config::MachineConfig& machine) const;
     transport::InnerTls inner_tls() const;
     void apply_listener_rules();
+    void review_clients();
     void set_targets(const config::MachineConfig& machine);
     base::Result<void> apply(config::MachineConfig own, const Accounts& accounts);
     router::ProcessFigures figures();
@@ -161,6 +162,8 @@ private:
     std::shared_ptr<const io::TlsContext> tls_;  // null if there is no TLS
     transport::Admission admission_;
     Listeners listeners_;
+    io::Timer review_timer_{loop_, [this] { review_clients(); }};
+    std::uint64_t reviewed_revocations_ = 0;  // their digest
     io::Timer validity_timer_;
     io::Timer shutdown_timer_;
     io::Timer services_timer_;

@@ -1,6 +1,6 @@
 // StoredState: keeps a router's decisions, revocations and members in files, and gives them to the next one.
 //
-//   STATE/MACHINE.decisions.json      only with `state`
+//   STATE/MACHINE.decisions.json
 //   STATE/MACHINE.revocations.json    without `state`, it is beside the machine's certificate
 //   STATE/MACHINE.members.json        in the same folder; the roster, and addresses that answered
 //   STATE/MACHINE.revocation-ages.json   in the same folder, at the issuer; see HorizonSigner

@@ -16,7 +16,9 @@ public:
         options_.side = role == Role::dialler ? Side::client : Side::server;
         options_.required = security.certificate_required && !security.admits_anonymous;
         // Browsers that are asked for a certificate give up the WebSocket.
-        options_.asked = security.certificate_required || target.scheme != Scheme::wss;
+        options_.asked =
+            security.certificate_required || target.scheme != Scheme::wss ||
+            (!target.needs_no_account && !base::is_loopback_host(target.endpoint.host));
         const io::Endpoint named = target.named_endpoint();
         options_.expected = security.machine.empty() ? named.host : security.machine;
         if (role == Role::dialler && !security.sends_machine_as_sni &&

@@ -28,6 +28,8 @@ struct Target {
     // For listeners with ws and wss: web pages from these origins may connect, and also those from
     // the listener's own host. `*`: all.
     std::vector<std::string> origins;
+    // Then a listener with wss asks for no certificate, and one on loopback admits its own host's pages.
+    bool needs_no_account = true;
     std::uint32_t max_frame = 16U << 20U;  // ws and wss: limits.max_frame, bytes
     // For listeners: how many file descriptors it leaves to others.
     std::size_t left_free = 0;

@@ -293,7 +293,8 @@ void WebSocketLayer::begin(io::Loop& loop, std::unique_ptr<io::Stream> below, Do
 }
 
 // Web pages from the listener's own hosts may connect. These are: the address where it listens, the
-// address where this connection came in, and the names of loopback if that is one.
+// address where this connection came in, and the names of loopback if that is one. But any account
+// can serve a page on loopback, which a browser would then run with the rights of its own user.
 http::UpgradeServer::Policy WebSocketLayer::policy() const {
     const std::string here = host_of(below_->local_name());
     http::UpgradeServer::Policy policy{
@@ -306,6 +307,9 @@ http::UpgradeServer::Policy WebSocketLayer::policy() const {
     }
     if (here.starts_with("127.") || here == "::1") {
         policy.own_hosts.insert(policy.own_hosts.end(), {"localhost", "127.0.0.1", "::1"});
+        if (!target_.needs_no_account) {
+            policy.own_hosts.clear();
+        }
     }
     return policy;
 }

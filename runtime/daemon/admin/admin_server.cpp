@@ -22,27 +22,33 @@ constexpr base::Duration between_denials = std::chrono::minutes(1);
 
 class AdminServer::Connection {
 public:
-    Connection(AdminServer& server, std::unique_ptr<io::Stream> stream, bool write,
-               http::Entrance entrance, std::string listener)
+    Connection(AdminServer& server, std::unique_ptr<io::Stream> stream, router::Arrival who,
+               const WantedListener& at)
         : server_(server),
           http_(server.carriers_.loop(), std::move(stream), {}, patience,
                 {.on_request = [this](const http::HttpRequest& request) { on_request(request); },
                  .on_end = [this](bool stalled) { server_.remove(this, stalled); }}),
-          arrival_(arrival_of_client(http_.stream(), write)),
-          entrance_(std::move(entrance)),
+          arrival_(std::move(who)),
+          entrance_(at.entrance),
           owner_(router::owner_of(arrival_)),
-          listener_(std::move(listener)) {}
+          listener_(at.key()),
+          write_(at.write) {}
 
     void apply_listener_rules(const std::vector<WantedListener>& listeners) {
         const WantedListener* at = find_listener(listeners, listener_);
-        if (at == nullptr || (at->target.is_encrypted() && !arrival_.encrypted)) {
+        if (at == nullptr || (at->target.is_encrypted() && !arrival_.encrypted) ||
+            (was_admitted_ && !admit() && (token_.empty() || token_ != at->entrance.token))) {
             return leave();
         }
-        arrival_.in_process = at->write && !arrival_.user;
+        write_ = at->write;
         entrance_ = at->entrance;
     }
 
-    const router::Arrival& arrival() const { return arrival_; }
+    base::Result<router::ClientRules> admit() const {
+        return server_.carriers_.admit(arrival_, http_.stream());
+    }
+    // With the rights of its present request.
+    const router::Arrival& arrival() const { return asker_; }
     const std::string& owner() const { return owner_; }
     // A request that takes long counts as idle, too: whoever asks now is in more of a hurry.
     base::Instant idle_since() const { return http_.since(); }
@@ -65,10 +71,31 @@ public:
 
 private:
     void on_request(const http::HttpRequest& request) {
-        const router::Refused why =
-            router::why_not_control(server_.carriers_.router().options().control, arrival_);
-        const std::variant<http::Question, http::HttpResponse> read =
-            http::read(request, {.may_change = !why, .why_not = why.value_or("").text}, entrance_);
+        const router::Options& options = server_.carriers_.router().options();
+        token_ = http::has_token(request, entrance_) ? entrance_.token : "";
+        const bool is_admitted = entrance_.is_monitor || !token_.empty();
+        const base::Result<router::ClientRules> rules =
+            is_admitted ? router::ClientRules() : admit();
+        const auto why_not_call = [&](std::string_view service) -> router::Refused {
+            return !rules   ? rules.error().detail
+                   : *rules ? router::why_not_send(**rules, service, options.machine)
+                            : router::Refused();
+        };
+        was_admitted_ = rules && !entrance_.is_monitor;
+        asker_ = with_write_right(arrival_, write_ && rules, rules ? *rules : nullptr);
+        const router::Refused why = router::why_not_control(options.control, asker_);
+        std::variant<http::Question, http::HttpResponse> read =
+            http::read(request,
+                       {.may_change = !why,
+                        .why_not = why.value_or("").text,
+                        .why_not_read = why_not_call("router").value_or("").text},
+                       entrance_);
+        if (const auto* asked = std::get_if<http::Question>(&read);
+            asked != nullptr && !asked->service.empty()) {
+            if (const router::Refused refused = why_not_call(asked->service)) {
+                read = http::http_error(403, "forbidden", refused->text);
+            }
+        }
         if (const auto* question = std::get_if<http::Question>(&read)) {
             server_.ask(*this, *question);
         } else {
@@ -86,6 +113,10 @@ private:
     http::Entrance entrance_;
     std::string owner_;
     std::string listener_;  // its key
+    bool write_;
+    router::Arrival asker_ = arrival_;
+    bool was_admitted_ = false;  // at its last request
+    std::string token_;          // that it gave there
 };
 
 AdminServer::AdminServer(Carriers& carriers)
@@ -95,12 +126,11 @@ AdminServer::AdminServer(Carriers& carriers)
 
 AdminServer::~AdminServer() = default;
 
-void AdminServer::accept(std::unique_ptr<io::Stream> stream, bool write,
-                         const http::Entrance& entrance, const std::string& listener) {
-    if (clients_.make_room(router::owner_of(arrival_of_client(*stream, write)), carriers_.router(),
-                           "httpClients", "HTTP connections")) {
-        clients_.add(
-            std::make_unique<Connection>(*this, std::move(stream), write, entrance, listener));
+void AdminServer::accept(std::unique_ptr<io::Stream> stream, router::Arrival who,
+                         const WantedListener& at) {
+    if (clients_.make_room(router::owner_of(who), carriers_.router(), "httpClients",
+                           "HTTP connections")) {
+        clients_.add(std::make_unique<Connection>(*this, std::move(stream), std::move(who), at));
     }
 }
 

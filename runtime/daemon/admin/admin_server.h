@@ -26,12 +26,9 @@ public:
     AdminServer(const AdminServer&) = delete;
     AdminServer& operator=(const AdminServer&) = delete;
 
-    // Serves a new connection. `write`: clients over TCP and TLS may change the router. On a Unix
-    // socket, the rights of the client's user decide.
-    void accept(std::unique_ptr<io::Stream> stream, bool write, const http::Entrance& entrance,
-                const std::string& listener = {});
+    void accept(std::unique_ptr<io::Stream> stream, router::Arrival who, const WantedListener& at);
     // After a reload: gives each connection the token and rights that its listener has now, or closes
-    // it if the listener is gone or wants TLS.
+    // it if the listener is gone or would refuse its last request.
     void apply_listener_rules(const std::vector<WantedListener>& listeners);
 
     router::ProcessFigures::Clients clients() const {

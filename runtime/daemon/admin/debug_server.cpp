@@ -16,14 +16,10 @@ namespace {
 
 using console::DebugSession;
 
-// The rules of a local terminal. They are empty if it has none.
-router::TerminalRules rules_of(const router::Router& router, const std::string& terminal) {
-    for (const router::LocalTerminal& local : router.options().locals) {
-        if (local.name == terminal) {
-            return local.rules;
-        }
-    }
-    return {};
+// The token of the client's listener; empty if there is none.
+std::string token_for(const router::Router& router, const router::Arrival& who) {
+    const router::TerminalRules* rules = router::rules_for(router.options().locals, who);
+    return rules != nullptr ? rules->token : "";
 }
 
 }  // namespace
@@ -52,17 +48,27 @@ public:
             "(limits.debug_sessions)\n");
         server_.clients_.remove(this);
     }
+    void apply_listener_rules() {
+        router::Arrival who = arrival_;
+        if (lacks_token_) {
+            who.token = token_for(server_.carriers_.router(), who);
+        }
+        if (const auto rules = server_.carriers_.admit(who, stream_.get()); !rules) {
+            stream_.end("\nerror: forbidden: " + rules.error().detail + "\n");
+            server_.clients_.remove(this);
+        }
+    }
 
 private:
     DebugSession::Options options() {
         const router::Router& router = server_.carriers_.router();
         DebugSession::Options options{.machine = router.options().machine};
         options.address = [this] { return terminal().address(); };
-        if (!rules_of(router, arrival_.terminal).token.empty()) {
+        if (lacks_token_) {
             options.check_token = [this](std::string_view token) {
-                token_ = token;
-                return !router::why_not_connect(
-                    rules_of(server_.carriers_.router(), arrival_.terminal), arrival_, token);
+                arrival_.token = token;
+                lacks_token_ = false;
+                return static_cast<bool>(server_.carriers_.router().admit(arrival_));
             };
         }
         return options;
@@ -115,7 +121,7 @@ private:
     InProcessClient& terminal() {
         if (terminal_ == nullptr || !terminal_->is_open()) {
             terminal_ = std::make_unique<InProcessClient>(
-                server_.carriers_, arrival_, token_,
+                server_.carriers_, arrival_, arrival_.token,
                 [this](const envelope::EnvelopeView& view) { on_envelope(view); });
         }
         return *terminal_;
@@ -184,7 +190,7 @@ private:
 
     DebugServer& server_;
     router::Arrival arrival_;
-    std::string token_;
+    bool lacks_token_ = !token_for(server_.carriers_.router(), arrival_).empty();
     ClientStream stream_;
     DebugSession session_;
     std::unique_ptr<InProcessClient> terminal_;
@@ -200,14 +206,18 @@ DebugServer::DebugServer(Carriers& carriers, std::size_t client_limit)
 
 DebugServer::~DebugServer() = default;
 
-void DebugServer::accept(std::unique_ptr<io::Stream> stream, const std::string& terminal) {
-    router::Arrival arrival = arrival_of(router::Entry::local_listener, *stream);
-    arrival.terminal = terminal;
-    router::TerminalRules rules = rules_of(carriers_.router(), terminal);
-    rules.token.clear();  // the user types it later
-    if (const router::Refused why = router::why_not_connect(rules, arrival, {})) {
+void DebugServer::apply_listener_rules() {
+    for (Connection* client : clients_.all()) {
+        client->apply_listener_rules();
+    }
+}
+
+void DebugServer::accept(std::unique_ptr<io::Stream> stream, router::Arrival arrival) {
+    router::Arrival with_token = arrival;
+    with_token.token = token_for(carriers_.router(), arrival);  // the user types it later
+    if (const auto rules = carriers_.router().admit(with_token); !rules) {
         clients_.count_refused();
-        refuse(std::move(stream), "forbidden: " + why->text);
+        refuse(std::move(stream), "forbidden: " + rules.error().detail);
         return;
     }
     if (!clients_.make_room(router::owner_of(arrival), carriers_.router(), "debugTerminals",

@@ -33,9 +33,9 @@ public:
     // Clients that are connected stay, even above the new limit.
     void set_client_limit(std::size_t limit) { clients_.set_limit(limit); }
 
-    // Serves a new connection. `terminal` is the local terminal whose rules apply; empty: the
-    // default one.
-    void accept(std::unique_ptr<io::Stream> stream, const std::string& terminal);
+    void accept(std::unique_ptr<io::Stream> stream, router::Arrival arrival);
+    // After a reload: ends the sessions that would now be refused.
+    void apply_listener_rules();
 
     router::ProcessFigures::Clients clients() const { return clients_.counters(); }
 

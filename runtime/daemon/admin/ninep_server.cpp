@@ -12,22 +12,20 @@ namespace jetway::daemon {
 
 class NinepServer::Connection final : private io::StreamHandler {
 public:
-    Connection(NinepServer& server, std::unique_ptr<io::Stream> stream, bool write,
-               std::string listener)
+    Connection(NinepServer& server, std::unique_ptr<io::Stream> stream, router::Arrival who,
+               const WantedListener& at)
         : server_(server),
           stream_(server.carriers_.loop(), std::move(stream), *this, patience,
                   [this] { server_.clients_.remove_stalled(this); }),
           client_(std::make_shared<svc::Client>()),
-          listener_(std::move(listener)) {
-        client_->arrival = arrival_of_client(stream_.get(), write);
-        owner_ = router::owner_of(client_->arrival);
+          listener_(at.key()),
+          write_(at.write),
+          arrival_(std::move(who)),
+          owner_(router::owner_of(arrival_)) {
         client_->owner = server_.find_owner(owner_);
-        client_->may_change = !router::why_not_control(server_.carriers_.router().options().control,
-                                                       client_->arrival);
-        session_ = std::make_unique<ninep::Session>(
-            ninep::SessionLimits{},
-            [this](const ninep::User& user) { return server_.tree_.attach(client_, user); },
-            server_.tree_.counters());
+        session_ = std::make_unique<ninep::Session>(ninep::SessionLimits{},
+                                                    std::bind_front(&Connection::attach, this),
+                                                    server_.tree_.counters());
         session_->on_output([this] { server_.ready_.insert(this); });
         last_read_ = server_.carriers_.loop().now();
     }
@@ -45,11 +43,15 @@ public:
 
     void apply_listener_rules(const std::vector<WantedListener>& listeners) {
         const WantedListener* at = find_listener(listeners, listener_);
-        router::Arrival& who = client_->arrival;
-        who.in_process = at != nullptr && at->write && !who.user &&
-                         (who.encrypted || !at->target.is_encrypted());
-        client_->may_change =
-            !router::why_not_control(server_.carriers_.router().options().control, who);
+        write_ = at != nullptr && at->write;
+        // The files of a 9P service are checked only when the client walks there.
+        const auto is_lost = [this](const std::string& service) {
+            return !client_->check_call(service);
+        };
+        if (at == nullptr ||
+            (is_attached_ && (!admit() || std::ranges::any_of(client_->mounted, is_lost)))) {
+            leave();
+        }
     }
 
     // Writes the session's output, and reads on if the session has room for input.
@@ -66,6 +68,44 @@ public:
     }
 
 private:
+    base::Result<void> admit() {
+        const router::Options& options = server_.carriers_.router().options();
+        const base::Result<router::ClientRules> rules =
+            server_.carriers_.admit(arrival_, stream_.get());
+        if (!rules) {
+            return rules.error();
+        }
+        client_->rules = *rules;
+        client_->home = options.machine;
+        client_->arrival = with_write_right(arrival_, write_, *rules);
+        client_->may_change = !router::why_not_control(options.control, client_->arrival);
+        return {};
+    }
+
+    // 9P's own authentication has no common protocol, so the user's name carries the token.
+    base::Result<std::unique_ptr<ninep::File>> attach(ninep::User user) {
+        const router::TerminalRules* rules =
+            router::rules_for(server_.carriers_.router().options().locals, arrival_);
+        if (rules != nullptr && !rules->token.empty()) {
+            const std::string given = std::exchange(user.uname, "none");
+            arrival_.token = is_attached_ ? arrival_.token : given;
+        }
+        if (const base::Result<void> admitted = admit(); !admitted) {
+            const std::string& why = admitted.error().detail;
+            if (const auto report =
+                    server_.refusals_.note(why,
+                                           {base::Report::Level::warning,
+                                            "9P client refused",
+                                            {{"peer", arrival_.peer_address}, {"why", why}}},
+                                           server_.carriers_.loop().now())) {
+                server_.carriers_.report(*report);
+            }
+            return base::Error{"EACCES", why};
+        }
+        is_attached_ = true;
+        return server_.tree_.attach(client_, user);
+    }
+
     void count_memory() {
         svc::Owner& owner = *client_->owner;
         forget_memory();
@@ -103,8 +143,11 @@ private:
     ClientStream stream_;
     std::shared_ptr<svc::Client> client_;
     std::string listener_;  // its key
-    std::unique_ptr<ninep::Session> session_;
+    bool write_;
+    router::Arrival arrival_;
     std::string owner_;
+    bool is_attached_ = false;
+    std::unique_ptr<ninep::Session> session_;
     std::size_t memory_ = 0;  // bytes that are counted for the owner
     base::Instant last_read_;
 };
@@ -233,12 +276,12 @@ router::ProcessFigures::Clients NinepServer::clients() const {
     return clients;
 }
 
-void NinepServer::accept(std::unique_ptr<io::Stream> stream, bool write,
-                         const std::string& listener) {
-    if (clients_.make_room(router::owner_of(arrival_of_client(*stream, write)), carriers_.router(),
-                           "ninepClients", "9P connections")) {
+void NinepServer::accept(std::unique_ptr<io::Stream> stream, router::Arrival who,
+                         const WantedListener& at) {
+    if (clients_.make_room(router::owner_of(who), carriers_.router(), "ninepClients",
+                           "9P connections")) {
         has_clients_ = true;
-        clients_.add(std::make_unique<Connection>(*this, std::move(stream), write, listener));
+        clients_.add(std::make_unique<Connection>(*this, std::move(stream), std::move(who), at));
     }
 }
 

@@ -34,10 +34,9 @@ public:
     NinepServer(const NinepServer&) = delete;
     NinepServer& operator=(const NinepServer&) = delete;
 
-    // Serves a new connection. `write`: clients over TCP and TLS may change the router. On a Unix
-    // socket, the rights of the client's user decide.
-    void accept(std::unique_ptr<io::Stream> stream, bool write, const std::string& listener = {});
-    // After a reload: mounts stay, but may change the router only if a new client could.
+    // The client is admitted or refused when it attaches.
+    void accept(std::unique_ptr<io::Stream> stream, router::Arrival who, const WantedListener& at);
+    // After a reload: ends the mounts that would now be refused, or that have lost a service.
     void apply_listener_rules(const std::vector<WantedListener>& listeners);
     // Writes the output that is ready. Call it at the end of every turn.
     void turn();
@@ -56,6 +55,7 @@ private:
     const std::vector<svc::ServiceView>& services();
 
     Carriers& carriers_;
+    base::FailureLog refusals_;
     std::unique_ptr<InProcessClient> asker_;
     svc::ServiceClient asks_;
     NinepInstances instances_;

@@ -44,7 +44,8 @@ void DirectDials::on_dialled(const DirectDial& dial,
             paths().on_connected(dial, arrival_of(router::Entry::dialled, **stream));
         carriers_.carry(id, std::move(*stream));
     } else {
-        carriers_.accept(router::Entry::network_listener, {}, std::move(*stream));
+        router::Arrival neighbour = arrival_of(router::Entry::network_listener, **stream);
+        carriers_.accept(std::move(neighbour), std::move(*stream));
     }
 }
 

@@ -6,6 +6,7 @@
 #include "base/address.h"
 #include "envelope/address.h"
 #include "protocols/enrollment/ephemeral.h"
+#include "runtime/daemon/clients.h"
 #include "runtime/io/files/file.h"
 
 namespace jetway::daemon {
@@ -172,7 +173,9 @@ void Doors::accept(std::unique_ptr<io::Stream> program) {
         program->reset({"ECONNREFUSED", "no service is at " + program->local_name()});
         return;
     }
-    streams_.forward(std::move(program), is_further ? *to + ":" + std::to_string(at->port) : *to);
+    router::Arrival who = arrival_of_client(*program, carriers_.peers());
+    streams_.forward(std::move(program), is_further ? *to + ":" + std::to_string(at->port) : *to,
+                     std::move(who));
 }
 
 base::Result<void> Doors::load() {

@@ -107,7 +107,7 @@ void ByteStreams::on_client(const router::Router::Connect& asked,
     auto bytes = std::make_unique<transport::DataStream>(std::move(client));
     if (!asked.is_accepting) {
         const router::StreamCaller caller{
-            .owner = asked.owner, .peer = bytes->peer_name(), .terminal = asked.terminal};
+            .owner = asked.owner, .peer = bytes->peer_name(), .client = asked.arrival};
         const auto on_opened = [to = bytes.get(), hello = asked.hello] { to->say_hello(hello); };
         if (queue_.takes(asked.service)) {
             on_opened();
@@ -129,35 +129,21 @@ void ByteStreams::on_client(const router::Router::Connect& asked,
     waiting_callers_.add(*ticket, std::move(bytes));
 }
 
-router::Arrival ByteStreams::identify(const io::Stream& program) {
-    router::Arrival who = arrival_of(router::Entry::local_listener, program);
-    if (!who.user) {
-        if (const std::optional<uid_t> user = peers_.user_of(program)) {
-            constexpr std::uint32_t unknown_group = UINT32_MAX;
-            who.user = {.uid = *user, .gid = unknown_group};
-        }
-    }
-    return who;
-}
-
-void ByteStreams::forward(std::unique_ptr<io::Stream> program, const std::string& service) {
-    const router::Arrival who = identify(*program);
-    forward(std::move(program), service, who, {}, {});
-}
-
 void ByteStreams::forward(std::unique_ptr<io::Stream> program, const std::string& service,
-                          const router::Arrival& who, std::function<void()> on_opened,
+                          router::Arrival who, std::function<void()> on_opened,
                           base::Bytes first_bytes) {
+    who.user = who.user ? who.user : who.tcp_user;  // each user has its own limits
     if (!guard_.admits(*program)) {
         return program->reset({"forbidden", untrusted_client});
     }
-    if (const router::Refused why = carriers_.router().why_not_connect(who, {}, service, "forwards",
-                                                                       carriers_.loop().now())) {
+    if (const router::Refused why =
+            carriers_.router().why_not_connect(who, service, "forwards", carriers_.loop().now())) {
         program->reset(base::forbidden(*why));
         return;
     }
-    const router::StreamCaller caller{
-        .owner = router::owner_of(who), .peer = who.peer_address, .terminal = who.terminal};
+    const router::StreamCaller caller{.owner = router::owner_of(who),
+                                      .peer = who.peer_address,
+                                      .client = std::make_shared<router::Arrival>(who)};
     if (queue_.takes(service)) {
         if (on_opened) {
             on_opened();

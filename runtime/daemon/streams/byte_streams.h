@@ -24,7 +24,6 @@
 #include "runtime/daemon/streams/stream_socket.h"
 #include "runtime/daemon/streams/waiting_callers.h"
 #include "runtime/io/sockets/dialler.h"
-#include "runtime/io/sockets/local_peers.h"
 
 namespace jetway::daemon {
 
@@ -38,11 +37,9 @@ public:
 
     // Joins a connection of this machine with `service`, which is `service` or `service@machine`,
     // and may end in `:port`.
-    void forward(std::unique_ptr<io::Stream> program, const std::string& service);
-    // The same for a program that has been read already. Call identify() before the first read.
     void forward(std::unique_ptr<io::Stream> program, const std::string& service,
-                 const router::Arrival& who, std::function<void()> on_opened,
-                 base::Bytes first_bytes);
+                 router::Arrival who, std::function<void()> on_opened = {},
+                 base::Bytes first_bytes = {});
     // The same for a program that may connect to `service`. Returns where its stream leads.
     base::Result<router::StreamUse> join(std::unique_ptr<io::Stream> program,
                                          const std::string& service,
@@ -53,7 +50,6 @@ public:
                                             std::shared_ptr<const void> lifetime);
     void carry_out(const router::StreamEnds::Effects& effects);
 
-    router::Arrival identify(const io::Stream& program);
     NetworkGuard& guard() { return guard_; }
     // Breaks the connections from networks that are no longer trusted.
     void set_trusted_networks(const std::vector<std::string>& networks);
@@ -111,7 +107,6 @@ private:
     void on_gone(const router::StreamEnd& end) override { remove(end); }
 
     Carriers& carriers_;
-    io::LocalPeers peers_;
     NetworkGuard guard_{carriers_};
     std::unordered_map<const router::StreamEnd*, Program> programs_;
     std::vector<StreamSocket*> to_flush_;

@@ -48,6 +48,9 @@ private:
     }
 
     void resolve() {
+        if (const auto rules = proxy_.carriers_.router().admit(who_); !rules) {
+            return refuse(rules.error());  // a stranger doesn't learn which services exist
+        }
         lookup_ = proxy_.names_.prepare(session_->target()->host, [this] {
             socket_->start_reading();
             connect();
@@ -102,11 +105,12 @@ router::ProcessFigures::Clients LocalProxy::clients() const {
     return handshakes_.counters();
 }
 
-void LocalProxy::accept(std::unique_ptr<io::Stream> client, const config::HandshakeBounds& bounds) {
+void LocalProxy::accept(std::unique_ptr<io::Stream> client, router::Arrival who,
+                        const config::HandshakeBounds& bounds) {
     if (!streams_.guard().admits(*client)) {
         return client->reset({"forbidden", {}});
     }
-    router::Arrival who = streams_.identify(*client);
+    who.user = who.user ? who.user : who.tcp_user;
     handshakes_.set_limit(bounds.at_once);
     if (handshakes_.make_room(router::owner_of(who), carriers_.router(), "proxyClients",
                               "connections to the proxy without a request")) {

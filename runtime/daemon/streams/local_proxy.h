@@ -24,7 +24,8 @@ public:
     LocalProxy(Carriers& carriers, ByteStreams& streams, NameServer& names);
     ~LocalProxy();
 
-    void accept(std::unique_ptr<io::Stream> client, const config::HandshakeBounds& bounds);
+    void accept(std::unique_ptr<io::Stream> client, router::Arrival who,
+                const config::HandshakeBounds& bounds);
     router::ProcessFigures::Clients clients() const;
 
 private:

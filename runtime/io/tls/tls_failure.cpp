@@ -69,8 +69,8 @@ bool is_not_tls(int reason) {
 
 }  // namespace
 
-std::optional<base::Error> other_secret(const std::optional<RefusedCertificate>& refused,
-                                        unsigned long error, const std::string& place) {
+std::optional<base::Error> other_secret(const RefusedCertificate* refused, unsigned long error,
+                                        const std::string& place) {
     const int reason = ERR_GET_REASON(error);
     if (refused ? is_of_other_ca(refused->error) : reason == SSL_R_TLSV1_ALERT_UNKNOWN_CA) {
         return certificate_error(

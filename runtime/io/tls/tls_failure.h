@@ -23,8 +23,8 @@ struct RefusedCertificate {
 
 // For a router whose certificate comes from the secret at `place`. Returns nothing unless the peer
 // has another secret, or none.
-std::optional<base::Error> other_secret(const std::optional<RefusedCertificate>& refused,
-                                        unsigned long error, const std::string& place);
+std::optional<base::Error> other_secret(const RefusedCertificate* refused, unsigned long error,
+                                        const std::string& place);
 
 // `expected` is the name that the certificate should have.
 base::Error refused_by_us(const RefusedCertificate& refused, const std::string& expected);

@@ -186,7 +186,7 @@ bool TlsStream::is_trusted_by(const TlsContext& context) const {
 base::Error TlsStream::failure(int status) {
     const unsigned long error = status == SSL_ERROR_SSL ? ERR_peek_error() : 0;
     if (context_->is_from_secret()) {
-        if (const auto why = other_secret(refused_, error, context_->secret_place())) {
+        if (const auto why = other_secret(refused_.get(), error, context_->secret_place())) {
             return *why;
         }
     }

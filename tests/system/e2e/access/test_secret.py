@@ -61,7 +61,7 @@ machines:
     def is_readable(self, a, b):
         self.carried.clear()
         self.world.serve(b, "work")
-        self.assertEqual(until(lambda: a.client().request("work", "private words").data, 30), "private words")
+        self.assertEqual(until(lambda client=a.client(): client.request("work", "private words").data, 30), "private words")
         self.assertTrue(self.carried)
         return b"private words" in self.carried
 
@@ -121,14 +121,14 @@ machines:
     def test_the_variable_needs_no_file_and_no_right_clock_and_stays_in_its_process(self):
         with clock_at(60):
             a = self.start("a", JETWAY_SECRET=SECRET).ready()
-        with clock_at(4e9):
+        with clock_at(3e9):
             b = self.start("b", JETWAY_SECRET=SECRET + "\n").ready()
         self.assertFalse(self.is_readable(a, b))
         self.assertEqual(list(self.world.folder.rglob("secret")), [])
         self.assertNotIn(SECRET.encode(), pathlib.Path(f"/proc/{a.pid}/environ").read_bytes())
         self.world.process("env", BINARY, "serve", "env", "--exec", "env", "--socket", a.socket,
                            env={"JETWAY_SECRET": SECRET})
-        variables = until(lambda: a.client().request("env", "").data, 30)
+        variables = until(lambda client=a.client(): client.request("env", "").data, 30)
         self.assertIn("PATH=", variables)
         self.assertNotIn(SECRET, variables)
 

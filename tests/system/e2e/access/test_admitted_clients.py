@@ -1,0 +1,196 @@
+"""Tokens, members' certificates and trusted accounts admit a client, and it leaves when they are withdrawn."""
+
+import base64
+import contextlib
+import os
+import signal
+import socket
+import ssl
+import unittest
+
+from tests.fixtures.harness import BINARY, SLOW, Client, Netns, TestCase, in_namespace, run_jetway, until
+from tests.fixtures.mesh import Mesh
+from tests.fixtures.meshes.joined_mesh import JoinedMesh
+from tests.fixtures.peers import visitors
+
+HUB, TOKEN, OTHER = "10.77.0.1", "a-long-and-secret-word", 60002
+PROGRAMS, DEBUG, NINEP, ADMIN = 7100, 7101, 7102, 7130
+VISITS = {PROGRAMS: visitors.program, DEBUG: visitors.debug, NINEP: visitors.ninep, ADMIN: visitors.http("/metrics")}
+LISTENERS = """\
+    terminals:
+      - {name: apps, type: local, address: "tls://0.0.0.0:7100"MORE}
+      - {name: people, type: debug, address: "tls://0.0.0.0:7101"MORE}
+ninep: {listen: [{address: "tls://0.0.0.0:7102"MORE}]}
+admin: {listen: [{address: "tls://0.0.0.0:7130"MORE}]}
+"""
+
+
+@unittest.skipIf(why := Netns.why_not(), why)
+class OtherHosts(TestCase):
+    in_joined_mode = False
+    reload = JoinedMesh.reload
+
+    def setUp(self):
+        super().setUp()
+        self.net = Netns({"hub": HUB, "guest": "10.77.0.2"}, [("hub", "guest")])
+        self.addCleanup(self.net.close)
+        self.mesh = Mesh(self.world, self.net)
+        self.mesh.init()
+        self.routers, self.plain = self.mesh.routers, self.mesh.file("hub").read_text()
+        self.write("")
+        self.hub = self.mesh.start("hub")
+
+    def write(self, more):
+        self.mesh.file("hub").write_text(self.plain + LISTENERS.replace("MORE", more))
+
+    def at_hub(self, *words):
+        return self.mesh.output("hub", *words, "--file", self.mesh.file("hub"))
+
+    def member(self, name, *options):
+        self.mesh.output("guest", "join", self.mesh.invite(name, *options), "--file", self.mesh.file(name))
+        return self.mesh.file(name).parent / "state/certs" / name
+
+    def dial(self, port, certificate=None):
+        tls = visitors.any_server(certificate)
+        return self.enterContext(in_namespace(self.net.names["guest"], lambda: visitors.dial((HUB, port), tls)))
+
+    def gets_in(self, certificate=None):
+        def visit(port):
+            with contextlib.suppress(ConnectionError, ssl.SSLError):
+                return VISITS[port](self.dial(port, certificate))
+        return {port for port in VISITS if visit(port)}
+
+    def connect_all(self, certificate=None):
+        connections = {port: self.dial(port, certificate) for port in VISITS}
+        self.assertTrue(all(VISITS[port](connection) for port, connection in connections.items()))
+        return connections.values()
+
+    def test_a_member_gets_in_until_it_is_revoked(self):
+        laptop, kiosk = self.member("laptop"), self.member("kiosk", "--call", "*")
+        self.assertEqual(self.gets_in(kiosk), set())
+        connections = self.connect_all(laptop)
+        self.at_hub("revoke", "laptop")
+        self.assertTrue(all(map(visitors.is_ended, connections)))
+        self.assertEqual(self.gets_in(laptop), set())
+
+    def test_a_member_has_only_its_own_rights(self):
+        laptop = self.member("laptop", "--role", "ci")
+        rules = "access: {db: {call: [hub], offer: [hub]}, builds: {call: [hub, 'role:ci']}}\nstate_readers: [hub]"
+        self.at_hub("apply", self.world.write("mesh.yml", rules))
+        self.world.serve(self.hub, "db", "builds", "open")
+
+        def connect(*services):
+            tls = visitors.any_server(laptop)
+            return in_namespace(self.net.names["guest"],
+                                lambda: Client((HUB, PROGRAMS), services, tls=tls, timeout=5 * SLOW))
+        client = self.enterContext(contextlib.closing(connect()))
+        self.assertEqual([client.request(name, 1).data for name in ("open", "builds")], [1, 1])
+        self.hub.ask("policy", service="open", policy="rules=to=db:service=db")
+        for destination in "db", "db@hub", "open", "?any", "router@hub":
+            with self.subTest(destination), self.refuses("forbidden"):
+                client.request(destination, {"request": "routes"}, headers={"to": "db"})
+        client.send("builds", 1, reply_to="db")
+        self.assertEqual(client.receive().error["code"], "forbidden")
+        with self.refuses("forbidden"):
+            connect("db")
+        self.assertFalse(VISITS[ADMIN](self.dial(ADMIN, laptop)))
+
+    def test_a_reload_ends_what_public_had_admitted_and_a_token_admits_again(self):
+        self.write(", public: true")
+        self.reload("hub")
+        connections = self.connect_all()
+        self.write(f", token: {TOKEN}")
+        self.reload("hub")
+        self.assertTrue(all(map(visitors.is_ended, connections)))
+
+        basic = base64.b64encode(f"anybody:{TOKEN}".encode()).decode()
+        connections = [self.dial(port) for port in (PROGRAMS, DEBUG, NINEP, ADMIN, ADMIN)]
+        program, debug, ninep, bearer, browser = connections
+        debug.sendall(f"token {TOKEN}\n".encode())
+        self.assertTrue(visitors.program(program, token=TOKEN) and visitors.debug(debug))
+        self.assertTrue(visitors.ninep(ninep, TOKEN))
+        self.assertTrue(visitors.http("/metrics", fields=f"Authorization: Bearer {TOKEN}\r\n")(bearer))
+        self.assertTrue(visitors.http("/ui", fields=f"Authorization: Basic {basic}\r\n")(browser))
+        self.assertEqual(self.gets_in(), set())
+        self.write(", token: another-secret-word")
+        self.reload("hub")
+        self.assertTrue(all(map(visitors.is_ended, connections)))
+
+
+@unittest.skipUnless(os.geteuid() == 0, "only root can be another user")
+class OtherAccounts(JoinedMesh):
+    in_joined_mode = False
+
+    def setUp(self):
+        super().setUp()
+        self.world.folder.chmod(0o755)
+
+    def visit(self, where, visit):
+        with contextlib.suppress(ConnectionError):
+            with visitors.as_account(OTHER):
+                connection = self.enterContext(visitors.dial(where))
+            return visit(connection) and connection
+        return False
+
+    def test_a_trusted_user_offers_until_a_reload_withdraws_that(self):
+        hub = self.init()
+        plain = self.file("hub").read_text()
+        with visitors.as_account(OTHER), self.refuses("forbidden") as refusal:
+            Client(hub.socket, ["login"])
+        self.assertRegex(str(refusal.exception), rf"(usermod -aG jetway|trusted_users).*{OTHER}")
+        self.file("hub").write_text(plain + f"trusted_users: [{OTHER}, no-such-user]\n")
+        self.reload("hub")
+        service = self.visit(hub.socket, visitors.service)
+        with visitors.as_account(OTHER):
+            caller = hub.client()
+        self.file("hub").write_text(plain)
+        self.reload("hub")
+        self.assertTrue(visitors.is_ended(service))
+        self.assertEqual(hub.ask("lookup", service="login")["instances"], [])
+        self.assertEqual(caller.request("echo", 1).data, 1)
+
+    def test_a_caller_can_neither_publish_nor_register(self):
+        host, port = self.free_address().split(":")
+        self._mesh.init()
+        self._mesh.add_settings("hub", f"admin: {{listen: [{{address: '{host}:{port}', write: true}}]}}\n")
+        hub = self.start("hub")
+        register = visitors.http("/api/v1/register?service=login&address=tcp://127.0.0.1:1", "POST")
+        self.assertFalse(self.visit((host, int(port)), register))
+        self.assertTrue(register(self.enterContext(visitors.dial((host, int(port))))))
+        as_other = ("setpriv", f"--reuid={OTHER}", f"--regid={OTHER}", "--clear-groups")
+        self.assertEqual(run_jetway("publish", "door/code", "1", socket=hub.socket, inside=as_other).returncode, 6)
+
+    def test_init_trusts_whoever_ran_sudo(self):
+        done = run_jetway("init", "--address", self.free_address(), "--listen", self.free_address(), "--machine", "hub",
+                          "--file", self.file("hub"), inside=("env", "SUDO_USER=nobody"))
+        self.succeeds(done)
+        hub = self.start("hub")
+        with visitors.as_account(65534):
+            Client(hub.socket, ["login"]).close()
+
+    def test_an_agent_lends_its_roles_only_to_trusted_users(self):
+        web, (host, port) = self.free_address(), self.free_address().split(":")
+        self._mesh.init()
+        self._mesh.add_settings("hub", f"admin: {{listen: ['{web}']}}\n")
+        self.start("hub").ask("register", service="web", address=f"tcp://{web}", check="off")
+        token = self.invite("box-*", "--ephemeral", "--uses", "2")
+        for options in (), ("--trusted-user", OTHER):
+            agent = self.world.process("agent", BINARY, "agent", "--forward", f"{host}:{port}=web", *options,
+                                       env={"JETWAY_JOIN_TOKEN": token, "TMPDIR": str(self.world.folder)})
+            health = visitors.http("/healthz")
+            until(lambda visit=health: visit(self.enterContext(visitors.dial((host, int(port))))), 20, "the forward")
+            self.assertEqual(bool(self.visit((host, int(port)), health)), bool(options))
+            agent.signal(signal.SIGTERM)
+            self.assertIsNone(agent.end())
+
+    def test_a_web_page_cannot_post_lines_to_a_debug_terminal(self):
+        host, port = self.free_address().split(":")
+        self._mesh.init()
+        self._mesh.add_settings("hub", f"    terminals: [{{name: people, type: debug, address: '{host}:{port}'}}]\n")
+        self.start("hub")
+        with visitors.dial((host, int(port))) as browser:
+            browser.sendall(b"POST / HTTP/1.1\r\nHost: localhost\r\n\r\nstatus\n")
+            browser.shutdown(socket.SHUT_WR)
+            said = browser.makefile("rb").read()
+        self.assertIn(b"no HTTP server", said)
+        self.assertNotIn(b"machine", said)
