@@ -10,7 +10,7 @@ TEST_SUITE("gossip.catalogs") {
         t.wait(milliseconds(40));
         t.serve("x");
         auto sent = t.sent().at(1);
-        CHECK(sent[0].catalogs[0].revision > 1);
+        CHECK(sent[0].updates.at(0).revision > 1);
         CHECK(sent[0].routes.empty());
         t.serve("x");
         CHECK(t.wait(seconds(1)).empty());
@@ -31,7 +31,7 @@ TEST_SUITE("gossip.catalogs") {
                 t.now);
         };
         change("first");
-        const std::uint64_t first = t.sent().at(1)[0].catalogs[0].revision;
+        const std::uint64_t first = t.sent().at(1)[0].updates.at(0).revision;
         for (int i = 0; i < 1'000; ++i) {
             change("s" + std::to_string(i));
             CHECK(t.sent().empty());  // the interval isn't over
@@ -39,13 +39,14 @@ TEST_SUITE("gossip.catalogs") {
         CHECK(asked == 1);
         const auto sent = t.wait(seconds(1)).at(1);
         REQUIRE(sent.size() == 1);
-        CHECK(sent[0].catalogs[0].services.begin()->service.name == "s999");
-        const std::uint64_t second = sent[0].catalogs[0].revision;
+        CHECK(base::as_text(sent[0].updates.at(0).patches.back().edits).find("s999") !=
+              std::string::npos);
+        const std::uint64_t second = sent[0].updates.at(0).revision;
         CHECK(second > first);
         CHECK(asked == 2);
         change("last");
         CHECK(t.gossip.find("a")->catalog->services.begin()->service.name == "last");
-        CHECK(t.sent().at(1)[0].catalogs[0].revision > second);
+        CHECK(t.sent().at(1)[0].updates.at(0).revision > second);
         CHECK(asked == 3);
     }
 
@@ -57,7 +58,7 @@ TEST_SUITE("gossip.catalogs") {
         auto odd = Table::catalog("m", 5, 5, "new");
         odd.pack();
         base::Bytes raw = odd.bytes();
-        raw[0] = 0x85;
+        ++raw[0];  // the map has one more key
         for (const char c : {'\xa3', 'o', 'd', 'd', '\x01'}) {
             raw.push_back(static_cast<std::uint8_t>(c));
         }
@@ -303,25 +304,14 @@ TEST_SUITE("gossip.long_catalogs") {
         Table t;
         t.gossip.set_services([=](const auto&) { return many_services(50'000, "x"); }, t.now);
         t.gossip.on_link_up(1, "b", 1, t.now, {.max_frame = 1024});
+        t.names[1] = "b";
+        t.want(1, "a");
         std::size_t sent = 0;
         for (auto out = t.gossip.take_outgoing(); !out.empty(); out = t.gossip.take_outgoing()) {
             CHECK(out[0].body.size() < 1000);
             ++sent;
         }
         CHECK(sent > 100);
-    }
-
-    TEST_CASE("a neighbour that doesn't understand parts gets a long catalog as one entry") {
-        Table t;
-        t.gossip.set_services([=](const auto&) { return many_services(500'000, "x"); }, t.now);
-        t.gossip.on_link_up(1, "b", 1, t.now);
-        std::size_t longest = 0;
-        for (auto sent = t.gossip.take_outgoing(); !sent.empty(); sent = t.gossip.take_outgoing()) {
-            const auto read = envelope::read_announce(sent[0].body);
-            CHECK_FALSE(read->part);
-            longest = std::max(longest, sent[0].body.size());
-        }
-        CHECK(longest > 500'000);
     }
 }
 

@@ -168,6 +168,9 @@ TEST_SUITE("gossip.exchange") {
             whole = !read->more;
             CHECK((whole || read->catalogs.empty()));
             c.on_announce(9, batch[0].body, t.now);
+            for (const Gossip::Outgoing& wants : c.take_outgoing()) {
+                t.gossip.on_announce(2, wants.body, t.now);
+            }
             ++sent;
         }
         CHECK(sent > 40);

@@ -105,7 +105,11 @@ TEST_SUITE("gossip.rules") {
         t.meet(3, "d");
         const auto services_told_to_d = [&t] {
             std::size_t services = 0;
-            const auto sent = t.wait(seconds(10));
+            auto sent = t.wait(seconds(10));
+            if (std::ranges::any_of(sent.at(3), [](const auto& one) { return !one.updates.empty(); })) {
+                t.want(3, "m");
+                sent = t.wait(seconds(1));
+            }
             for (const envelope::Announce& announce : sent.at(3)) {
                 for (const envelope::Catalog& told : announce.catalogs) {
                     services = told.machine_id == "m" ? told.services.size() : services;

@@ -108,6 +108,13 @@ struct Table {
         return sent;
     }
 
+    // The neighbour asks for the whole catalog of the machine, as it does after an update.
+    void want(LinkId link, const std::string& machine) {
+        envelope::Announce announce;
+        announce.wants = {{machine}};
+        say(link, std::move(announce));
+    }
+
     // Lets time pass, and returns the announcements of that time by link.
     std::map<LinkId, std::vector<envelope::Announce>> wait(base::Duration duration) {
         std::map<LinkId, std::vector<envelope::Announce>> all;

@@ -255,7 +255,9 @@ TEST_SUITE("router.mesh") {
         Peer& service = mesh.service("a");
         Peer& router = mesh.connect("a", Entry::network_listener);
         router.hello_router("b");
-        mesh.wait(milliseconds(100));
+        mesh.wait(milliseconds(10));
+        CHECK(router.take(Kind::ping).size() == 1);  // it measures the round trip
+        mesh.wait(milliseconds(90));
         CHECK(router.take(Kind::ping).empty());
         mesh.wait(milliseconds(300));
         CHECK(router.take(Kind::ping).size() == 1);

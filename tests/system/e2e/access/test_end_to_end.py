@@ -182,7 +182,7 @@ class Failures(AccessMesh):
         self.assertEqual(hashlib.sha256(received).digest(), hashlib.sha256(data).digest())
 
     def test_a_machine_without_certificates_gets_nothing(self):
-        file = self.world.write("plain.yml", f"machines: {{c: {{listen: '{self.address('c')}'}}}}\n")
+        file = self.world.write("plain.yml", f"insecure: true\nmachines: {{c: {{listen: '{self.address('c')}'}}}}\n")
         self.deployment()
         self.file = self.world.write("a.yml", f"""\
 security: {{certificates: certs}}

@@ -476,7 +476,7 @@ class Start(Tls):
         self.refused(file, "machine-a", "is the certificate of machine-b, not of machine-a")
 
     def test_no_certificates_is_a_problem_of_the_file(self):
-        text = f"machines:\n  a:\n    listen: tls://{self.at('machine-a')}\n"
+        text = f"insecure: true\nmachines:\n  a:\n    listen: tls://{self.at('machine-a')}\n"
         done = run_jetway("check", self.world.write("bare.yml", text))
         self.assertEqual(done.returncode, 3)
         self.assertIn("needs certificates: expected `security: {certificates: DIR}`", done.stderr)

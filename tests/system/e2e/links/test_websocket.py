@@ -99,7 +99,7 @@ limits:
 machines:
   alpha:
     terminals:
-      - {{name: web, type: local, address: "{self.scheme}://{self.host}:{self.port}/mesh", origins: ["https://app.example"]}}
+      - {{name: web, type: local, address: "{self.scheme}://{self.host}:{self.port}/mesh", origins: ["https://app.example", "http://127.0.0.1:*"]}}
       - {{name: to-beta, type: network, address: "{self.scheme}://{self.host}:{link}"}}
   beta:
     listen: "{self.scheme}://{self.host}:{link}"
@@ -235,6 +235,8 @@ class Upgrades(OverWebSocket):
                 (404, "at /mesh", {"path": "/"}),
                 (403, "origins", {"Origin": "https://evil.example"}),
                 (403, "origins", {"Origin": "null"}),
+                (403, "origins", {"Origin": "http://localhost:8000"}),
+                (403, "origins", {"Origin": f"http://{self.host}:8000"}),
                 (431, "8192", {"X": "x" * 8192})):
             with self.subTest(status, **how), self.peer() as peer:
                 with contextlib.suppress(ConnectionError):
@@ -249,7 +251,7 @@ class Upgrades(OverWebSocket):
         self.assertEqual(self.asks(), 42)
 
     def test_origins_that_are_let_in(self):
-        for origin in ("https://app.example", f"http://{self.host}:8000", "http://localhost"):
+        for origin in ("https://app.example", "http://127.0.0.1:8000", "http://127.0.0.1"):
             with self.subTest(origin), self.peer() as peer:
                 peer.upgrade(path="/mesh", Origin=origin)
 

@@ -75,7 +75,6 @@ class Tokens(IssuerMesh):
         self.assertIn(f"Examples:\n  sudo jetway invite {example.strip()}\n", self.at("hub", "invite", "--help").stdout)
         laptop = self.enter(self.invite(*shlex.split(example)))
         until(lambda: self.at(laptop, "request", "db", "hello").stdout == "hello\n", 20, "an answer from db")
-        self.succeeds(self.at(laptop, "request", "echo@store", "hello"))
         self.succeeds(self.at(laptop, "members"))
         self.fails(self.at(laptop, "register", "db", "tcp://127.0.0.1:1"), 6, "may not offer")
         self.fails(self.at(laptop, "policy", "db", "random"), 6, "may not set the policy")

@@ -71,7 +71,8 @@ class ResolvConf(TestCase):
         return self.shell(f"getent ahostsv4 {name}").split(" ")[0]
 
     def await_server(self, number: int, name: str = "www.example.com") -> None:
-        until(lambda: self.address_of("ns") == "127.0.0.153" and self.address_of(name) == f"192.0.2.{number}",
+        until(lambda: self.address_of("ns.mesh.internal") == "127.0.0.153" and
+              self.address_of(name) == f"192.0.2.{number}",
               what=f"mesh names, and {name} from server {number}", every=0.1)
 
     def assert_files(self, text: str) -> None:
@@ -186,10 +187,9 @@ class ResolvConf(TestCase):
 
     def test_a_proxy_without_upstream_servers_asks_the_machines_resolver(self) -> None:
         self.resolv.write_text("nameserver 127.0.0.9\n")
-        hosts = self.world.write("hosts", "192.0.2.10 nas.local\n127.192.0.9 door.local\n")
+        (self.etc / "hosts").write_text("192.0.2.10 nas.local\n127.192.0.9 door.local\n")
         file = self.world.write("d.yml", "names: {proxy: 1080}\nmachines: {a: {}}")
-        with_hosts = [*self.inside, "unshare", "--mount", "sh", "-c", f'mount --bind {hosts} /etc/hosts && exec "$@"', "-"]
-        router = self.world.router(file, "a", wrapper=with_hosts).ready()
+        router = self.world.router(file, "a", wrapper=self.inside).ready()
         router.ask("register", service="files", address="http://127.0.0.1:1", check="off")
         for name, status in ("nas.local", "403"), ("door.local", "503"), ("web.local", "503"):
             router.ask("policy", service="files", policy=f"domain={name}")

@@ -218,7 +218,8 @@ class Rights(Admin):
         self.assertEqual(self.get("/readyz"), (200, "ready\n"))
 
     def test_another_machine_decides_itself_whether_it_is_changed(self):
-        self.start("abc", remote="a")  # this is not enough: the link has no TLS
+        self.file = self.world.write("mesh.yml", "insecure: true\n" + self.text(remote="a"))
+        self.world.routers(self.file, "abc")  # `remote` is not enough, because the link has no TLS
         connection = UnixConnection(self.unix, 5 * SLOW)
         self.addCleanup(connection.close)
         status, answer = self.api("policy?service=web&policy=random&at=b", method="POST", connection=connection)

@@ -354,9 +354,9 @@ class DebugTerminal(Mesh):
         self.assertIn("error: drain of router@machine-a: forbidden: only who connects by a Unix socket",
                       terminal.ask("drain pty-server"))
         self.assertIn("forbidden", terminal.ask("policy pty-server random"))
-        # The next deployment file has no debug terminal: open sessions stay, new ones are refused.
+        # The next deployment file has no debug terminal: open sessions end, and new ones are refused.
         self.reload()
-        self.assertIn("machine     machine-a", terminal.ask("status"))
+        self.assertIn("no longer has the listener", terminal.rest())
         with self.assertRaises(OSError):
             Terminal(where)
 

@@ -137,7 +137,7 @@ class Ways(Streams):
             connection.shutdown(socket.SHUT_WR)
             self.assertEqual(read_all(connection), b"")
 
-    def test_a_reload_changes_the_ports_and_leaves_connections_alone(self):
+    def test_a_reload_changes_the_ports_and_ends_only_the_connections_of_a_removed_one(self):
         before = self.dial()
         before.sendall(b"x")
         self.assertEqual(before.recv(10), b"x")
@@ -145,11 +145,13 @@ class Ways(Streams):
         now = self.dial()
         now.shutdown(socket.SHUT_WR)
         self.assertEqual(read_all(now).decode(), hashlib.sha256().hexdigest())
+        before.sendall(b"y")
+        self.assertEqual(before.recv(10), b"y")
         self.reload(self.deployment([]))
         with self.assertRaises(ConnectionRefusedError):
             self.dial()
-        before.sendall(b"y")
-        self.assertEqual(before.recv(10), b"y")
+        with self.assertRaises(ConnectionResetError):
+            before.recv(10)
 
     def test_a_service_of_the_same_machine_is_reached_like_any_other(self):
         run_jetway("register", "own", f"tcp://127.0.0.1:{self.service.port}", socket=self.router.socket)

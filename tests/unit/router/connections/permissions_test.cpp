@@ -197,7 +197,7 @@ TEST_SUITE("router.permissions") {
         CHECK(peer.envelopes().size() == 1);
     }
 
-    TEST_CASE("a reload asks anew where the attached may send, and leaves them attached") {
+    TEST_CASE("a reload asks anew where a client may send, and ends one that it would refuse") {
         Mesh mesh;
         TerminalRules rule;
         rule.send = {"gpu-*"};
@@ -209,17 +209,24 @@ TEST_SUITE("router.permissions") {
         CHECK(gpu.envelopes().size() == 1);
         Options changed = router.options();
         changed.locals[0].rules.send = {"db"};
-        changed.locals[0].rules.attach = {"db"};
-        changed.locals[0].rules.token = "SECRET";
         router.reconfigure(changed, mesh.now);
         peer.send("gpu-1");
         CHECK(peer.error() == "forbidden");
         gpu.send("web");
         CHECK(peer.envelopes().size() == 1);
-        changed.locals.clear();
+        changed.locals[0].rules.send.reset();
         router.reconfigure(changed, mesh.now);
         peer.send("gpu-1");
         CHECK(gpu.envelopes().size() == 1);
+        SUBCASE("its service is forbidden") {
+            changed.locals[0].rules.attach = {"db"};
+        }
+        SUBCASE("it has no token") {
+            changed.locals[0].rules.token = "SECRET";
+        }
+        router.reconfigure(changed, mesh.now);
+        mesh.run();
+        CHECK(peer.goodbye() == "forbidden");
     }
 
     TEST_CASE("what is part of the program asks no rule") {

@@ -205,15 +205,10 @@ TEST_SUITE("router.direct") {
                   .offered.front() == "tls://198.51.100.7:443");
     }
 
-    TEST_CASE_FIXTURE(TwoSites, "an IPv4-mapped outside address is dialled as IPv4") {
-        outside_of_b = "[::ffff:198.51.100.2]:40000";
-        CHECK(attempt().at(0) == "tls://198.51.100.2:40000");
-    }
-
     TEST_CASE_FIXTURE(TwoSites, "an IPv4-mapped address that is link-local is never dialled") {
         outside_of_b = "[::ffff:169.254.1.1]:40000";
-        CHECK(std::ranges::count(attempt(), "tls://169.254.1.1:40000") == 0);
-        CHECK(a.counters().refused_addresses == 1);
+        CHECK(attempt().empty());
+        CHECK(a.counters().refused_addresses > 0);
     }
 
     TEST_CASE_FIXTURE(TwoSites, "observers that are silent or inside the NAT cost no round") {

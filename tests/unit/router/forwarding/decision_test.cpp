@@ -157,7 +157,7 @@ private:
         fields.destination = to;
         fields.data = data;
         fields.headers = headers;
-        fields.id = random_.below(2) == 0 ? ByteView(id) : ByteView();
+        fields.id = id;  // a message would stay with the instance of its unsettled predecessors
         Bytes body;
         envelope::append_envelope(body, fields);
         Bytes frame;

@@ -165,7 +165,10 @@ TEST_SUITE("router.forwarder") {
         b.say(Kind::announce, announce("b", {"gpu"}));
         Peer& asker = mesh.service("a");
         asker.send(fields("gpu@b"), 0xff & ~flag::trace, 0, "elsewhere");
-        asker.send(fields("gpu"), 0, 5);
+        envelope::EnvelopeFields request = fields("gpu");
+        const Bytes id = number(1);
+        request.id = id;
+        asker.send(request, 0, 5);
         asker.send(fields("gpu@*"));
         const std::vector<Got> got = b.envelopes();
         REQUIRE(got.size() == 3);
