@@ -274,6 +274,14 @@ private:
         for (std::size_t i = 0; i < machine.links.size(); ++i) {
             check(machine.links[i].address, draft.links[i].address);
         }
+        for (const auto* listeners : {&machine.admin.listen, &machine.ninep}) {
+            for (const Listener& listener : *listeners) {
+                if (listener.address.is_encrypted() && !machine.security.complete()) {
+                    problems_.add(machine.place,
+                                  in_quotes(listener.address.text()) + " needs" + expected);
+                }
+            }
+        }
         if (!machine.router.access.empty() && !machine.security.has_keys()) {
             problems_.add(
                 machine.place,

@@ -201,7 +201,7 @@ const std::vector<KeyTable>& tables() {
          {{"address", "`unix:///path`, `host:port` or `tls://host:port`", required,
            "Where to listen."},
           {"write", "`false` or `true`", "`false`",
-           "Clients over TCP and TLS may change the router, not only read."},
+           "Clients over TCP and TLS may [change the router](security.md#changing-a-router)."},
           {"token", "string", "none",
            "It admits [9P](svc.md#mount-it) and [HTTP](admin.md#access-control) clients. HTTP "
            "requires it with `write: true`, unless only this machine can reach the address."},

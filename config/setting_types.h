@@ -452,8 +452,8 @@ inline std::optional<Listener> read_listener(const YamlNode& item, std::string_v
     listener.address = std::move(*where);
     const bool others_reach_it =
         !listener.address.is_unix_socket() && !is_loopback_host(listener.address.host);
-    if (protocol == "HTTP" && listener.write && others_reach_it && listener.token.empty() &&
-        listener.token_file.empty()) {
+    if ((protocol == "HTTP" || listener.is_public) && listener.write && others_reach_it &&
+        listener.token.empty() && listener.token_file.empty()) {
         problems.add(item.place, "with `write: true`, " + in_quotes(listener.address.text()) +
                                      " needs a token, because other machines can reach it: add "
                                      "`token_file: PATH`, a file with one line and mode 0600");

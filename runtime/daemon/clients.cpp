@@ -41,7 +41,8 @@ router::Arrival arrival_of_client(const io::Stream& stream, io::LocalPeers& peer
 
 router::Arrival with_write_right(router::Arrival who, bool write,
                                  const router::ClientRules& rules) {
-    who.in_process = write && !who.user && (!rules || rules->why_no_offers.empty());
+    who.in_process =
+        write && !who.user && (!rules || (rules->why_no_offers.empty() && !rules->member));
     return who;
 }
 

@@ -33,7 +33,8 @@ router::Arrival arrival_of(router::Entry by, const io::Stream& stream);
 router::Arrival arrival_of_client(const io::Stream& stream, io::LocalPeers& peers);
 
 // A client of 9P or HTTP may ask for changes to the router. On a Unix socket, the rights of its user
-// decide about them. Elsewhere it needs the listener's `write`, and the right to offer.
+// decide about them. Elsewhere it needs the listener's `write`, and all rights of this machine. A
+// member's certificate doesn't give those.
 router::Arrival with_write_right(router::Arrival who, bool write, const router::ClientRules& rules);
 
 class ClientStream {

@@ -88,6 +88,16 @@ config::LocalRules rules_of_ninep(const config::Listener& listener, config::Loca
 
 }  // namespace
 
+// A router with a plaintext listener beyond loopback starts only with `insecure`. The exceptions
+// are forwards and the proxy, which `trusted_networks` can guard.
+bool is_open_to_everybody(const WantedListener& at) {
+    const io::Endpoint& endpoint = at.target.endpoint;
+    return at.rules.is_public ||
+           (at.serves != Serves::forwards && at.serves != Serves::proxy &&
+            endpoint.kind == io::Endpoint::Kind::tcp && !at.target.is_encrypted() &&
+            !config::is_loopback_host(endpoint.host));
+}
+
 std::string WantedListener::rules_key() const {
     return !is_default ? key() : serves == Serves::ninep ? name_of(serves) : "";
 }
@@ -114,7 +124,8 @@ std::vector<WantedListener> wanted_listeners(const config::MachineConfig& machin
                           .terminal = local.name,
                           .rules = local.rules});
         wanted.back().target.origins = local.origins;
-        wanted.back().target.needs_no_account = !local.rules.token.empty() || local.rules.is_public;
+        wanted.back().target.needs_no_account =
+            !local.rules.token.empty() || is_open_to_everybody(wanted.back());
     }
     for (const config::Address& address : machine.listen) {
         if (const auto target = neighbour_listener(address, machine.listen)) {

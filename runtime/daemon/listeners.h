@@ -48,6 +48,8 @@ struct WantedListener {
     std::string rules_key() const;
 };
 
+bool is_open_to_everybody(const WantedListener& at);
+
 // The listeners of the deployment, and those that every router has at its Unix socket and beside
 // it. If `socket` is empty, only those of the deployment. `admin`: serve HTTP at the default
 // address if the deployment has no other.

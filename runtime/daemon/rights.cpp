@@ -111,20 +111,15 @@ Result<std::string> token_in(const std::string& path) {
     return text;
 }
 
-// A router with a plaintext listener beyond loopback starts only with `insecure`. NetworkGuard judges
-// the other machines at forwards, the proxy and virtual IPs, which have the default socket's rules.
+// NetworkGuard judges the other machines at forwards, the proxy and virtual IPs. The latter have the
+// rules of the default socket.
 router::TerminalRules::Open openness_of(const WantedListener& at) {
     using Open = router::TerminalRules::Open;
-    const io::Endpoint& endpoint = at.target.endpoint;
-    if (at.rules.is_public) {
+    if (is_open_to_everybody(at)) {
         return Open::to_everybody;
     }
-    if (at.serves == Serves::forwards || at.serves == Serves::proxy || at.is_default) {
-        return Open::to_other_machines;
-    }
-    return endpoint.kind == io::Endpoint::Kind::tcp && !at.target.is_encrypted() &&
-                   !base::is_loopback_host(endpoint.host)
-               ? Open::to_everybody
+    return at.serves == Serves::forwards || at.serves == Serves::proxy || at.is_default
+               ? Open::to_other_machines
                : Open::to_nobody;
 }
 

@@ -135,14 +135,14 @@ void StoredState::check_folders(const config::MachineConfig& machine, const Stat
         ". Let its user write there; under systemd, add the folder to the unit's ReadWritePaths=";
     const std::string remedy = allow + ". Or set `state` to a folder where it can write";
     warnings_.clear();
-    if (!state.why_not_wanted().empty()) {
+    if (machine.state.empty() && !certificates.wanted().empty() && !certificates.can_save()) {
+        warnings_.push_back(of_router + certificates.why_not_wanted() +
+                            ", so a revoked machine can be back after a restart" + remedy);
+    } else if (!state.why_not_wanted().empty()) {
         warnings_.push_back(of_router + state.why_not_wanted() + ", so " +
                             (state.can_save() ? "it keeps its state in " + state.chosen()
                                               : "a restart forgets revocations and decisions") +
                             remedy);
-    } else if (machine.state.empty() && !certificates.can_save()) {
-        warnings_.push_back(of_router + certificates.why_not_wanted() +
-                            ", so a revoked machine can be back after a restart" + remedy);
     }
     if (!machine.security.issuer.empty() && !certificates.why_not_wanted().empty()) {
         warnings_.push_back(of_router + certificates.why_not_wanted() +

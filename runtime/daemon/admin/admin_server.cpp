@@ -83,7 +83,10 @@ private:
         };
         was_admitted_ = rules && !entrance_.is_monitor;
         asker_ = with_write_right(arrival_, write_ && rules, rules ? *rules : nullptr);
-        const router::Refused why = router::why_not_control(options.control, asker_);
+        router::Refused why = router::why_not_control(options.control, asker_);
+        if (why && write_ && rules && *rules && !(*rules)->why_no_offers.empty()) {
+            why = (*rules)->why_no_offers;
+        }
         std::variant<http::Question, http::HttpResponse> read =
             http::read(request,
                        {.may_change = !why,

@@ -39,9 +39,10 @@ base::Result<void> make_secret_file(const std::string& path) {
                : base::Result<void>();
 }
 
-base::Result<std::string> read_secret_file(const std::string& path) {
+base::Result<std::string> read_secret_file(const std::string& path, bool may_make) {
     constexpr std::size_t bytes_max = 4'096;
-    if (const auto made = io::is_missing(path) ? make_secret_file(path) : base::Result<void>();
+    if (const auto made =
+            may_make && io::is_missing(path) ? make_secret_file(path) : base::Result<void>();
         !made) {
         return secret_error("can't make the mesh's secret: " + made.error().detail +
                             ". Set STATE_DIRECTORY to a folder for it, or set " + secret_variable);
@@ -57,7 +58,9 @@ base::Result<std::string> read_secret_file(const std::string& path) {
         }
     }
     const base::Result<std::string> text = io::read_regular_file(path, bytes_max);
-    return text ? text : secret_error(text.error().detail);
+    return text ? text
+                : secret_error(text.error().detail +
+                               ". It is the mesh's secret, which the router's user must own");
 }
 
 // `source` names the variable or the file.
@@ -69,6 +72,9 @@ base::Result<std::string> checked_secret(const std::string& text, const std::str
     if (secret.size() < size_min) {
         return secret_error(start + " has " + std::to_string(secret.size()) +
                             " characters, but needs at least " + std::to_string(size_min) + remedy);
+    }
+    if (secret.find('\n') != std::string::npos) {
+        return secret_error(start + " has several lines, but must have one");
     }
     if (secret.find("${") != std::string::npos) {
         return secret_error(start + " contains `${`, like a variable that was not expanded" +
@@ -104,7 +110,9 @@ base::Result<std::shared_ptr<const io::TlsContext>> certificates_of_secret(
                             secret_variable);
     }
     const std::string source = given ? secret_variable : folder + "/secret";
-    const base::Result<std::string> text = given ? *given : read_secret_file(source);
+    // A new secret at a reload would cut all links.
+    const bool has_secret = present && present->is_from_secret();
+    const base::Result<std::string> text = given ? *given : read_secret_file(source, !has_secret);
     const base::Result<std::string> secret = text ? checked_secret(*text, source) : text;
     const base::Result<io::Issuer> ca =
         secret ? io::Issuer::derive(*secret, {"Jetway secret", {}, {}, 0, end_of_year_9999})
@@ -112,7 +120,7 @@ base::Result<std::shared_ptr<const io::TlsContext>> certificates_of_secret(
     if (!ca) {
         return ca.error();
     }
-    if (present && present->is_from_secret() && ca->has_signed(present->certificate_text())) {
+    if (has_secret && ca->has_signed(present->certificate_text())) {
         return present;
     }
     const base::Result<io::Issued> own = ca->issue({machine, {machine}, {}, 0, end_of_year_9999});

@@ -121,7 +121,7 @@ def neighbour(where):
 
 class AllAtOnce(TestCase):
     def test_honest_services_keep_their_rate_and_lose_nothing(self):
-        mesh = JetwayMesh(self.world, [("a", "b"), ("a", "c")])
+        mesh = JetwayMesh(self.world, [("a", "b"), ("a", "c")], settings="insecure: true\ntrusted_users: ['*']\n")
         router = mesh.routers["a"]
         with contextlib.suppress(PermissionError):  # the rate holds only if other programs leave the routers their CPU
             for each in mesh.routers.values():

@@ -30,7 +30,7 @@ def drain_by_an_answer(socket):
 class Answers(TestCase):
     def setUp(self):
         super().setUp()
-        self.router, = self.world.routers(self.world.write("one.yml", "machines: {alpha: {}}\n"), ["alpha"])
+        self.router, = self.world.routers(self.world.write("one.yml", "trusted_users: [nobody]\nmachines: {alpha: {}}\n"), ["alpha"])
         open_to_everybody(self.router)
 
     def mirrors(self, *names):

@@ -10,6 +10,7 @@ from tests.fixtures.peers.plain import ATTACH, ENVELOPE, frame
 
 KNOWN = 10_000  # services of the mesh
 PAIR = """\
+trusted_users: [nobody]
 machines:
   a: {{listen: "{host}:{a}", terminals: [{{name: to-b, type: network, address: "{host}:{b}"}}]}}
   b: {{listen: "{host}:{b}"}}

@@ -22,7 +22,7 @@ class Mesh(TestCase):
 
     def start(self, *machines, top=""):
         self.at = {machine: (host, ports[0]) for machine, (host, ports) in zip(machines, free_addresses(len(machines)))}
-        lines = [top, "admin: {listen: []}", "machines:"]
+        lines = [top, "insecure: true", "trusted_users: [nobody]", "admin: {listen: []}", "machines:"]
         for number, (machine, (host, port)) in enumerate(self.at.items()):
             lines += [f"  {machine}:", f"    listen: \"{host}:{port}\"", "    terminals:"]
             for other in machines[max(number - 1, 0):number + 2]:

@@ -80,6 +80,8 @@ class Places(TestCase):
         self.link, self.http = (a, link), (a, port)
         self.file = self.world.write("mesh.yml", f"""\
 {limits}
+insecure: true
+trusted_users: [nobody]
 machines:
   a:
     listen: "{a}:{link}"

@@ -92,7 +92,7 @@ class Requests(TestCase):
         self.http = self.world.folder / "http"
         # A busy machine can keep a process waiting for a second. The attacks take much longer than these times.
         patient = "gossip: {hello: 1s, dead_after: 5s}\n"
-        file = self.world.write("line.yml", patient + on_loopback((ROOT / "deploy" / "line.yml").read_text()).replace(
+        file = self.world.write("line.yml", patient + "trusted_users: [nobody]\n" + on_loopback((ROOT / "deploy" / "line.yml").read_text()).replace(
             "machine-b:\n", f"machine-b:\n    admin: {{listen: ['unix://{self.http}']}}\n"))
         self.a, self.b, self.c = self.world.routers(file, MACHINES)
         self.world.serve(self.c, "gpu-server")

@@ -56,6 +56,7 @@ class Streams(TestCase):
         forwards = ", ".join(f'{{listen: "{a}:{port}", to: {name}}}' for name, (_, port) in self.doors.items())
         listed = ", ".join(f'{{name: {name}, address: "{server.address}"}}' for name, server in services.items())
         self.file = self.world.write("mesh.yml", f"""\
+trusted_users: [nobody]
 machines:
   a:
     listen: "{a}:{link}"

@@ -27,7 +27,8 @@ class Up(TestCase):
         file = self.world.write("deployment.yml", DEPLOYMENT)
         up = self.world.process("up", BINARY, "up", file, "--sockets", self.world.folder)
         until(lambda: "all 3 routers answer" in up.text(), 20, "three routers")
-        routers = {pid for pid, parent in processes().items() if parent == up.pid}
+        routers = {pid for pid, parent in processes().items()
+                   if parent == up.pid and b"\0run\0" in pathlib.Path(f"/proc/{pid}/cmdline").read_bytes()}
         self.assertEqual(len(routers), 3)
         self.addCleanup(self.kill, routers)
         up.kill()

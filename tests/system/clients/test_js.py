@@ -53,7 +53,8 @@ class Installed(TestCase):
         self.install()
         (host, (port,)), = free_addresses(1)
         (deployment,), (service, request) = blocks("yaml"), blocks("js")
-        file = self.world.write("deployment.yml", deployment.replace("127.0.0.1:9100", f"{host}:{port}"))
+        file = self.world.write("deployment.yml", deployment.replace("127.0.0.1:9100", f"{host}:{port}")
+                                .replace(":8000", ":*"))
         router, = self.world.routers(file, ["alpha"])
         environment = {**os.environ, "JETWAY_SOCKET": str(router.socket)}
 

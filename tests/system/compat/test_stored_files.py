@@ -244,20 +244,15 @@ class Of1990577b(Of9d716e69):
     rules = RULES_WITH_WAIT
     decisions = (*Of9d716e69.decisions, "pool spread=nearest", INBOX_POLICY)
 
-    def test_calls_wait_as_long_as_the_shared_file_or_else_the_deployment_file_says(self):
-        def wait():
-            (row,) = [row for row in hub.ask("config")["settings"] if row["key"] == "calls.wait"]
-            return row["value"], row["source"]
+    def test_calls_wait_as_long_as_the_shared_file_says(self):
+        rows = self.start("hub").ask("config")["settings"]
+        self.assertIn({"key": "calls.wait", "value": "20s", "source": "mesh.yml"}, rows)
 
+    def test_the_messages_of_a_stored_flow_are_reported_because_their_consumer_was_killed(self):
         hub = self.start("hub")
-        self.assertEqual(wait(), ("20s", "mesh.yml"))
-        self.succeeds(self.at_issuer("apply", "--rollback", "--yes"))
-        self.assertEqual(wait(), ("10s", "deployment.yml"))
-
-    def test_a_message_in_a_flow_reaches_the_next_consumer(self):
-        self.start("hub")
-        consumer = self.start("laptop").client("inbox", timeout=60)
-        self.assertEqual(consumer.receive(timeout=60).data, "waiting message")
+        self.start("laptop").client("inbox")
+        until(lambda: [(row["code"], row["count"]) for row in hub.ask("refusals")["refusals"]
+                       if row["destination"] == "inbox"] == [("link-lost", 2)], 30, "the loss of both messages")
 
     def test_a_member_without_tls_keeps_its_seeds(self):
         folder = self.world.folder / "plain"

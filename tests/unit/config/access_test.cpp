@@ -41,8 +41,8 @@ access:
     TEST_CASE("what could not take effect is refused") {
         const std::string rule = "access: {db: {offer: [b]}}\n";
         const std::vector<std::pair<std::string, std::string>> cases{
-            {rule + one_machine, "need certificates"},
-            {"security: {end_to_end: true}\n" + one_machine, "need certificates"},
+            {"insecure: true\n" + rule + one_machine, "need certificates"},
+            {"insecure: true\nsecurity: {end_to_end: true}\n" + one_machine, "need certificates"},
             {with_certificates + rule + "names: {answer: endpoints}\n" + one_machine, "endpoints"},
             {with_certificates + rule + "machines: {a: {services: [db]}}", "a may not offer `db`"},
             {with_certificates + "access: {db: {cal: [a]}}\n" + one_machine, "`call`"},

@@ -330,10 +330,13 @@ machines:
     }
 
     TEST_CASE("insecure_listeners finds inferred, configured and local listeners beyond loopback") {
-        CHECK(texts(insecure_listeners(*valid(document).find("machine-a"))) ==
+        const std::string no_secret = "insecure: true\n";
+        CHECK(insecure_listeners(*valid(document).find("machine-a")).empty());
+        CHECK(texts(insecure_listeners(*valid(no_secret + document).find("machine-a"))) ==
               Texts{"10.0.0.1:9001", "10.0.0.1:9002"});
         const MachineConfig a =
-            *valid(text_of_a("    listen: ['127.0.0.1:1', '[::1]:1', '0.0.0.0:2', 'gpu-box:3']\n"
+            *valid(no_secret +
+                   text_of_a("    listen: ['127.0.0.1:1', '[::1]:1', '0.0.0.0:2', 'gpu-box:3']\n"
                              "    terminals: [{name: x, type: local, address: '10.0.0.1:4'},"
                              "{name: y, type: local, address: '127.0.0.1:5'},"
                              "{name: z, type: local, address: 'unix:///tmp/z.sock'}]\n"

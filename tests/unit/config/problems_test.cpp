@@ -123,8 +123,9 @@ TEST_SUITE("config.problems") {
              "...expected `ws://host:port` or `wss://host:port`, not `http://a:1`"},
             {admin("{listen: [{address: '127.0.0.1:1', names: ['a b']}]}"),
              "...a host name such as `router.example`"},
-            {"ninep: {listen: [{address: '127.0.0.1:1', token: x}]}\nmachines: {a: {}}\n",
-             "...`token` is for HTTP only"},
+            {"ninep: {listen: [{address: '127.0.0.1:1', names: [x]}]}\nmachines: {a: {}}\n",
+             "...`names` is for HTTP only"},
+            {admin("{listen: 'tls://127.0.0.1:1'}"), "...needs certificates"},
             {admin("{lisen: []}"), "...did you mean `listen`?"}};
         for (const Case& c : cases) {
             check_says(c);
@@ -165,11 +166,11 @@ TEST_SUITE("config.problems") {
     TEST_CASE("an address with TLS needs certificates") {
         const auto top = [](const std::string& line) { return line + "\nmachines: {a: {}}\n"; };
         const Case cases[] = {
-            {text_of_a("    listen: tls://1.2.3.4:5\n"),
+            {text_of_a("    listen: tls://1.2.3.4:5\n") + "insecure: true\n",
              "d.yml:4:13: `tls://1.2.3.4:5` needs certificates: expected `security: {certificates: "
              "DIR}`"},
             {terminal("name: x, type: local, address: 'tls://1.2.3.4:5'"), "...needs certificates"},
-            {terminal("name: to-b, type: network, address: 'wss://1.2.3.4:5'"),
+            {terminal("name: to-b, type: network, address: 'wss://1.2.3.4:5'") + "insecure: true\n",
              "...needs certificates"},
             {"machines:\n  b:\n  a:\n    security: {certificates: certs}\n    terminals:\n"
              "      - {name: to-b, type: network, address: 'tls://1.2.3.4:5'}\n",

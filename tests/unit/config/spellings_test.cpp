@@ -81,7 +81,8 @@ TEST_SUITE("config.spellings") {
         check_refused(machine_with("seeds: [':9001']"), "has no host");
         check_refused(machine_with("names: {upstream: [':53']}"), "has no host");
         check_refused(machine_with("listen: 9001"), "or `:9001` for every interface");
-        CHECK(insecure_problem(testing::valid(machine_with("listen: ':9001'")).machines.at(0)));
+        CHECK(insecure_problem(
+            testing::valid(machine_with("admin: {listen: ':9001'}")).machines.at(0)));
     }
 
     TEST_CASE("a seed without a scheme has that of security.network") {

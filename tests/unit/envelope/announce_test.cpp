@@ -233,7 +233,7 @@ TEST_SUITE("envelope.announce") {
         }
     }
 
-    TEST_CASE("a catalog has the 9P address and the policy of an instance") {
+    TEST_CASE("a catalog has the address and the policy of an instance") {
         const auto catalog = [](std::string_view key, base::ByteView value) {
             base::Bytes raw;
             Packer packer(raw);
@@ -273,7 +273,6 @@ TEST_SUITE("envelope.announce") {
         }
         CHECK_FALSE(number(max_policy_revision + 1).has_value());
         CHECK_FALSE(is_announce(catalog("address", hex("c0"))));
-        CHECK_FALSE(is_announce(catalog("ninep", hex("c0"))));
         CHECK_FALSE(is_announce(catalog("policy", hex("01"))));
         CHECK_FALSE(is_announce(catalog("policyRevision", hex("a1 31"))));
     }

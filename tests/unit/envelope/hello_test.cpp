@@ -118,7 +118,6 @@ TEST_SUITE("envelope.hello") {
             {"received", {"uint"}},
             {"address", {"str", "empty str"}},
             {"limits", {"map"}},
-            {"streams", {"boolean"}},
             {"carries", {}}};
         for (const auto& [key, types] : allowed) {
             for (const test::Sample& sample : test::samples()) {

@@ -364,6 +364,8 @@ TEST_SUITE("terminal.time") {
         "a router that nothing was sent to for `hello` gets one PING; a service has no deadline") {
         Table t;
         t.meet(true);
+        t.terminal.on_deadline(t.now);
+        CHECK(t.sent() == std::vector<Kind>{Kind::ping});  // it measures the round trip
         t.now += milliseconds(299);
         t.terminal.on_deadline(t.now);
         CHECK(t.sent().empty());
@@ -430,7 +432,7 @@ TEST_SUITE("terminal.time") {
             const std::vector<Kind> sent = t.sent();
             pings += static_cast<std::size_t>(std::count(sent.begin(), sent.end(), Kind::ping));
         }
-        CHECK(pings == 3);  // in 15 s
+        CHECK(pings == 4);  // the first at once
     }
 
     TEST_CASE("any byte counts as heard, and dead_after without one ends a router's terminal") {
@@ -449,6 +451,8 @@ TEST_SUITE("terminal.time") {
     TEST_CASE("a connection for byte streams may be silent for four times as long") {
         Table t({.dead_after = milliseconds(900)});
         t.hear(Table::hello_frame(true, true));
+        t.terminal.on_deadline(t.now);
+        CHECK(t.sent() == std::vector<Kind>{Kind::ping});
         t.now += milliseconds(1199);
         t.terminal.on_deadline(t.now);
         CHECK(t.sent().empty());

@@ -73,6 +73,16 @@ class OtherHosts(TestCase):
         self.assertTrue(all(map(visitors.is_ended, connections)))
         self.assertEqual(self.gets_in(laptop), set())
 
+    def test_only_the_token_lets_another_host_change_the_router(self):
+        laptop = self.member("laptop")
+        for more, certificate, user in ("", laptop, "none"), (f", token: {TOKEN}", None, TOKEN):
+            listener = f"{{address: 'tls://0.0.0.0:{NINEP}', write: true{more}}}"
+            self.mesh.file("hub").write_text(self.plain + f"ninep: {{listen: [{listener}]}}")
+            self.reload("hub")
+            self.assertEqual(visitors.opens_ctl(self.dial(NINEP, certificate), user), user == TOKEN)
+        self.mesh.file("hub").write_text(self.mesh.file("hub").read_text().replace(f"token: {TOKEN}", "public: true"))
+        self.assertIn("needs a token", run_jetway("check", self.mesh.file("hub")).stderr)
+
     def test_a_member_has_only_its_own_rights(self):
         laptop = self.member("laptop", "--role", "ci")
         rules = "access: {db: {call: [hub], offer: [hub]}, builds: {call: [hub, 'role:ci']}}\nstate_readers: [hub]"

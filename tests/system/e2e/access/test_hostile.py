@@ -52,6 +52,7 @@ class Hostile(TestCase):
         (host, (port, web)), = free_addresses(1, ports=2)
         self.network, self.web = (host, port), (host, web)
         file = self.world.write("hostile.yml", f"""\
+insecure: true
 limits:
   hello_timeout: {int(HELLO_TIMEOUT * 1000)}ms
 machines:

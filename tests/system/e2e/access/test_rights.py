@@ -35,6 +35,7 @@ class Rights(TestCase):
         rules, unix_only = (rules, "") if isinstance(rules, str) else rules
         return f"""\
 {top}
+insecure: true
 machines:
   a:
     listen: "{self.host}:{self.network}"
@@ -162,19 +163,23 @@ class Terminals(Rights):
             with self.refuses("forbidden"):
                 ask(**change)
 
-    def test_a_reload_holds_at_once_and_leaves_the_attached(self):
+    def test_a_reload_holds_at_once_and_ends_a_forbidden_service(self):
         self.start()
         for kind, where in self.terminals().items():
             with self.subTest(kind):
                 self.reload("")
                 client = self.client(where, f"web-{kind}")
                 self.assertEqual(client.request("echo", 1).data, 1)
-                self.reload(", allow: {send: ['client-*', 'router'], attach: []}")
+                self.reload(", allow: {send: ['client-*', 'router']}")
                 with self.refuses("forbidden"):
                     client.request("echo", 1)
+                self.assertIn((f"web-{kind}", "a"), self.listed())
+                self.reload(", allow: {attach: []}")
+                with self.refuses("forbidden"):
+                    client.receive()
                 with self.refuses("forbidden"):
                     Client(where, ["other"])
-                self.assertIn((f"web-{kind}", "a"), self.listed())
+                self.assertNotIn((f"web-{kind}", "a"), self.listed())
 
     def as_somebody(self, groups=()):
         """Connects to the Unix socket as another user. Returns `welcome`, or the code of the refusal."""

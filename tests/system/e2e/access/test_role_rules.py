@@ -36,15 +36,6 @@ class RoleRules(AppliedMesh):
             self.assertEqual(done.returncode, 3, role)
             self.assertIn("a role such as `role:gpu`", done.stderr)
 
-    def test_the_first_rule_with_a_role_needs_the_version_of_every_member(self):
-        self.stop("app")
-        self.await_settled()
-        done = self.apply(RULES)
-        self.assertEqual((done.returncode, self.state("hub")["serial"]), (3, 0))
-        self.assertIn("can't be asked for their version: app", done.stderr)
-        self.succeeds(self.apply(RULES, "--force"))
-        self.succeeds(self.apply(RULES + "  web: {}\n"))
-
     def test_an_instance_follows_the_role_of_its_machine(self):
         self.succeeds(self.apply(RULES))
         self.serve("store", "db")

@@ -163,7 +163,7 @@ class StricterReloads(TestCase):
                                 f"machines: {{hub: {{listen: {list(listeners.values())}}}}}")
         for machine, address in listeners.items():
             link = {"name": "to-hub", "type": "network", "address": address}
-            self.start(machine, f"machines: {{hub: {{}}, {machine}: {{terminals: [{link}]}}}}")
+            self.start(machine, f"insecure: true\nmachines: {{hub: {{}}, {machine}: {{terminals: [{link}]}}}}")
 
         def linked() -> set[str]:
             return {row["machineId"] for row in hub.ask("neighbours")["neighbours"] if row["state"] == "up"}
@@ -171,15 +171,17 @@ class StricterReloads(TestCase):
         self.reload(hub, "certs}", "certs, network: tls}")
         self.assertEqual(linked(), {"lan"})
 
-    def test_a_program_keeps_the_rules_of_a_terminal_that_is_gone(self) -> None:
+    def test_a_program_follows_a_renamed_terminal_and_ends_with_a_removed_one(self) -> None:
         terminal = f"{{name: apps, type: local, address: 'tcp://{self.address}', allow: {{send: []}}}}"
         router = self.start("a", f"machines: {{a: {{terminals: [{terminal}]}}}}")
         client = Client((self.host, self.port))
         self.addCleanup(client.close)
-        for _ in range(2):
-            self.reload(router, terminal, "")
-            with self.refuses("forbidden"):
-                client.request("echo", 1)
+        renamed = terminal.replace("apps", "programs").replace("[]", "[echo]")
+        self.reload(router, terminal, renamed)
+        self.assertEqual(client.request("echo", 1).data, 1)
+        self.reload(router, renamed, "")
+        with self.refuses("forbidden"):
+            client.receive()
 
     def test_a_stricter_allow_send_ends_only_the_streams_that_it_forbids(self) -> None:
         service = Service(echo)

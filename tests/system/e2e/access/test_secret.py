@@ -132,6 +132,13 @@ machines:
         self.assertIn("PATH=", variables)
         self.assertNotIn(SECRET, variables)
 
+    def test_a_reload_without_the_file_keeps_the_secret(self):
+        a, b = self.pair(home="shared")
+        self.secret_of("shared").unlink()
+        a.signal(signal.SIGHUP)
+        until(lambda: a.ask("statistics")["configuration"]["failed"], what="the refusal")
+        self.assertFalse(self.secret_of("shared").exists() or self.is_readable(a, b))
+
     def test_a_weak_or_open_secret_is_refused(self):
         self.assertIn("has 6 characters, but needs at least 20", self.refusal(JETWAY_SECRET="secret"))
         self.assertIn("has 0 characters", self.refusal(JETWAY_SECRET=""))

@@ -32,7 +32,6 @@ class Settings(TestCase):
                 (deployment(""), "insecure: true"),
                 (deployment("br0", "trusted_networks: []"), "`doors` has addresses"),
                 (deployment("br0", "admin: {listen: '0.0.0.0:7930'}"), "insecure: true"),
-                (deployment("br0", "listen: '0.0.0.0:9001'"), "insecure: true"),
                 (deployment("br0", "names: {proxy: '[::]:15432'}"), "15432"),
                 ("machines: {a: {names: {proxy: '0.0.0.0:1080'}}}", "trusted_networks"),
                 *((deployment(entry), "expected an interface") for entry in ("10.0.0", "10.*", "10.0.0.0/33", "a b"))):

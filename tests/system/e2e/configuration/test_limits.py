@@ -30,17 +30,12 @@ class Limits(AppliedMesh):
         self.start("late")
         self.assertEqual((self.state("late")["serial"], self.state("late")["problem"]), (1, ""))
 
-    def test_the_first_large_file_needs_the_version_of_each_member_or_force(self) -> None:
+    def test_a_large_file_reaches_a_member_that_was_offline(self) -> None:
         self.init()
         self.succeeds(self.join("laptop", self.invite("laptop")))
-        self.succeeds(self.apply("#" * 32_768))
-        done = self.apply("#" * 32_769)
-        self.assertEqual((done.returncode, self.state("hub")["serial"]), (3, 1))
-        self.assertIn("can't be asked for their version: laptop", done.stderr)
-        self.succeeds(self.apply("#" * 32_769, "--force"))
         self.succeeds(self.apply("#" * 32_770))
         self.start("laptop")
-        self.has_serial(3)
+        self.has_serial(1)
 
     def test_options_that_older_routers_ignore_need_no_answer_from_an_offline_member(self) -> None:
         self.init()

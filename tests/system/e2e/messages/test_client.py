@@ -419,7 +419,8 @@ class Verbs(OneMachine):
             server.settimeout(10 * SLOW)
             listener = self.world.process("ear", BINARY, "listen", "ear", "--json", "--socket", path)
             with server.accept()[0] as router:
-                hello = msgpack.packb({"address": "client-1@alpha", "limits": {"maxFrame": 65536}})
+                hello = msgpack.packb({"address": "client-1@alpha", "limits": {"maxFrame": 65536},
+                                       "release": "0.7.0"})
                 envelope = msgpack.packb({"source": "a@alpha", "destination": "ear"})
                 router.sendall(plain.frame(plain.HELLO, hello))
                 for flags in (0, 4):
@@ -503,9 +504,11 @@ machines:
     terminals: [{name: to-b, type: network, address: "10.0.0.2:9001"}]
   b: {}
 """
-        said = self.check(text, INVALID)
-        self.assertIn("checked.yml:4:3: b would listen on 10.0.0.2:9001 without encryption", said)
-        file = self.world.write("checked.yml", text)
+        self.check(text, YES)
+        open_port = text.replace("b: {}", "b: {admin: {listen: '10.0.0.2:7930'}}")
+        said = self.check(open_port, INVALID)
+        self.assertIn("checked.yml:4:3: b would listen on 10.0.0.2:7930 without encryption", said)
+        file = self.world.write("checked.yml", open_port)
         self.assertEqual(run_jetway("check", "--insecure", file).returncode, YES)
         said = self.check("insecure: true\n" + text.replace("b: {}", "b: {listen: '0.0.0.0:9002'}"), YES)
         self.assertIn("checked.yml:4:54: warning: `a` connects to `b` at `10.0.0.2:9001`, but `b` listens only at", said)
@@ -553,8 +556,7 @@ class Run(TestCase):
         self.assertIn("beta", self.fails(self.file, "--machine", "beta"))
 
     def test_listening_beyond_loopback_needs_a_word(self):
-        secure = self.world.write("secure.yml", (ROOT / "deploy" / "deployment.yml").read_text()
-                                  .replace("insecure: true\n", ""))
+        secure = self.world.write("secure.yml", "machines: {machine-a: {ninep: {listen: ':5640'}}}")
         self.assertIn("insecure", self.fails(secure, "--machine", "machine-a",
                                              "--socket", self.world.folder / "a.sock"))
 

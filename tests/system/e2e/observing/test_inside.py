@@ -160,20 +160,19 @@ class Doctor(Mesh):
             pass
 
     def test_a_neighbour_of_another_protocol_version(self):
-        self.start(machines=("machine-a", "machine-c"))
+        self.start(machines=("machine-a", "machine-c"), top="insecure: true")
         self.routers["machine-c"].ready()
         host, ports = self.hosts["machine-b"]
         listener = socket.create_server((host, ports[0]))
         self.addCleanup(listener.close)
         threading.Thread(target=self.refuse_version, args=(listener,), daemon=True).start()
-        finding = self.told("error", "machine-a: the link to machine-b is down", "different versions of the protocol")
-        self.assertIn("upgrade the older one", finding)
+        self.told("error", "machine-a: the link to machine-b is down", "the routers can't work together")
         self.assertEqual(self.explain("router@machine-b").returncode, 1)
         # The other way round: a router of another version connects to this one.
         newer = Peer((self.hosts["machine-c"][0], self.hosts["machine-c"][1][0]))
         self.addCleanup(newer.__exit__)
         newer.write(hostile.frame(plain.HELLO, msgpack.packb(hostile.router_hello("machine-b", protocol=[2]))))
-        self.told("error", "machine-c: it has refused a connection", "code version", "upgrade the older one")
+        self.told("error", "machine-c: it has refused a connection", "code version", "speaks version 1")
 
     @staticmethod
     def refuse_version(listener):
@@ -195,6 +194,7 @@ class Line(TestCase):
     def start(self, middle=True):
         self.hosts = {machine: f"{host}:{ports[0]}" for machine, (host, ports) in zip(MACHINES, free_addresses(3))}
         self.file = self.world.write("line.yml", f"""\
+insecure: {not middle}
 machines:
   machine-a:
     services: [mp4-encoder]

@@ -89,8 +89,9 @@ machines:
 """)
         self.becomes("unhealthy", "the command ended with 3: see its router's log")
         until(lambda: "web at unix:///nowhere.sock has no flag" in self.router.text(), what="the output in the log")
-        for verb in "services", "events", "status", "doctor":
+        for verb in "services", "history", "status", "doctor":
             self.assertNotIn("has no flag", run_jetway(verb, "--json", socket=self.router.socket).stdout, verb)
+        self.assertNotIn("has no flag", str(self.router.ask("events")))
         self.becomes("unhealthy", "the command took too long", "slow")
         flag.touch()
         self.becomes("up", "")

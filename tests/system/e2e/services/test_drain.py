@@ -171,7 +171,7 @@ class Drain(TestCase):
             before = [load.answered for load in loads]
             until(lambda: all(load.answered > b + 100 for load, b in zip(loads, before)), what="load without it")
             self.routers[machine] = self.world.routers(self.file, [machine])[0]
-            if self.in_joined_mode and drains:  # with `state`, a drain outlives the restart
+            if drains:  # a drain outlives the restart
                 self.assertEqual(self.drain(machine, "--all", "--undo").returncode, 0)
             self.all_up()
             for load in loads:

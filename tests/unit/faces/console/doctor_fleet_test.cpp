@@ -62,6 +62,7 @@ TEST_SUITE("console.doctor_fleet") {
             {"event", base::event::limit_reached},
             {"fields",
              {{"limit", "records"},
+              {"causeCode", base::cause::untrusted_revocation},
               {"why", "the revocation of ca is not signed by a CA that this router trusts"}}}};
         const RouterAnswers hub{.machine = "hub", .status = status(2, 1)};
         CHECK(examine({hub, old_agent, newcomer}).at(0).severity == Finding::Severity::note);
@@ -98,11 +99,13 @@ TEST_SUITE("console.doctor_fleet") {
         for (const unsigned uses : {0U, 1U}) {
             enrollment::Invitation invitation;
             invitation.uses_left = uses;
-            const std::string why = enrollment::check_is_open(invitation, 1).error().detail;
+            const base::Error why = enrollment::check_is_open(invitation, 1).error();
             RouterAnswers hub{.machine = "hub"};
-            hub.events["events"][0] = {{"level", "warning"},
-                                       {"event", base::event::limit_reached},
-                                       {"fields", {{"limit", "joins"}, {"why", why}}}};
+            hub.events["events"][0] = {
+                {"level", "warning"},
+                {"event", base::event::limit_reached},
+                {"fields",
+                 {{"limit", "joins"}, {"why", why.detail}, {"causeCode", why.cause.code}}}};
             CHECK(examine({hub}).at(0).severity == Finding::Severity::note);
         }
     }

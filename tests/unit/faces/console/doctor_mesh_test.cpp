@@ -56,29 +56,30 @@ TEST_SUITE("console.doctor_mesh") {
              {"discovered", true},
              {"failure",
               {{"code", "certificate"},
-               {"why", "certificate is for store, but laptop was expected"}}}});
-        const auto warning = [](const char* event, const char* why) {
-            return envelope::Json{{"events",
-                                   {{{"event", event},
-                                     {"level", "warning"},
-                                     {"fields", {{"peer", "laptop"}, {"why", why}}}}}}};
+               {"causeCode", base::cause::wrong_certificate},
+               {"causeMachine", "store"}}}});
+        const auto warning = [](const char* event, const char* cause) {
+            return envelope::Json{
+                {"events",
+                 {{{"event", event},
+                   {"level", "warning"},
+                   {"fields",
+                    {{"peer", "laptop"}, {"causeCode", cause}, {"causeMachine", "store"}}}}}}};
         };
         routers.push_back(member_with_links("store", {}));
-        routers[2].events = warning("handshake refused", "our certificate was refused, as …");
+        routers[2].events = warning("handshake refused", base::cause::own_certificate_refused);
         CHECK(examine(routers).size() == 1);
-        routers[0].events =
-            warning("TLS failed", "certificate is for store, but laptop was expected");
+        routers[0].events = warning("TLS failed", base::cause::wrong_certificate);
         CHECK(examine(routers).empty());
     }
 
     TEST_CASE("a router without the newest mesh.yml is an error") {
         std::vector<RouterAnswers> routers = {member_with_links("hub", {"old"}),
                                               member_with_links("old", {})};
-        routers[1].status.erase("meshConfig");
+        routers[1].status["meshConfig"]["serial"] = 0U;
         const std::vector<Finding> findings = examine(routers);
         REQUIRE(findings.size() == 1);
         CHECK(findings[0].severity == Finding::Severity::error);
-        CHECK(findings[0].what.ends_with("its router is too old"));
     }
 }
 

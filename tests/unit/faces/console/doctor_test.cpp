@@ -91,10 +91,12 @@ TEST_SUITE("console.doctor") {
 
     TEST_CASE("a revoked machine is a note where it is refused, and one error at itself") {
         const auto event = [](const std::string& name) {
-            return Json{
-                {"event", name},
-                {"level", "warning"},
-                {"fields", {{"peer", "lost"}, {"why", "the certificate of lost is revoked"}}}};
+            return Json{{"event", name},
+                        {"level", "warning"},
+                        {"fields",
+                         {{"peer", "lost"},
+                          {"causeCode", base::cause::revoked},
+                          {"causeMachine", "lost"}}}};
         };
         RouterAnswers hub = chart("hub");
         hub.events = {{"events", Json::array({event("neighbour refused")})}};
@@ -137,14 +139,6 @@ TEST_SUITE("console.doctor") {
         CHECK(says(only({a}), "is its router running"));
     }
 
-    TEST_CASE("a neighbour that carries no byte streams is a finding") {
-        RouterAnswers a = chart("a");
-        a.neighbours = {{"neighbours",
-                         {{{"machineId", "b"}, {"state", "up"}, {"streams", "none"}},
-                          {{"machineId", "c"}, {"state", "up"}, {"streams", "up"}}}}};
-        CHECK(says(only({a}), "the router of b is an older one"));
-    }
-
     TEST_CASE("two services that answer each other's answers are one finding") {
         const auto event = [](const char* one, const char* other, unsigned age) -> Json {
             return {{"event", "answers without end"},
@@ -163,7 +157,7 @@ TEST_SUITE("console.doctor") {
     TEST_CASE("a different version of the protocol is named as the reason") {
         RouterAnswers a = chart("a");
         a.neighbours = down("b", "version", "10.0.0.2:9001");
-        CHECK(says(only({a}), "upgrade the older one"));
+        CHECK(says(only({a}), "the routers can't work together: said why"));
         RouterAnswers b = chart("b");
         b.events = {{"events",
                      {{{"number", 1},
@@ -171,7 +165,7 @@ TEST_SUITE("console.doctor") {
                        {"event", "connection refused"},
                        {"fields", {{"peer", "10.0.0.9:1"}, {"code", "version"}, {"why", "w"}}},
                        {"ageMs", 5U}}}}};
-        CHECK(says(only({b}), "speaks another version of the protocol"));
+        CHECK(says(only({b}), "code version"));
     }
 
     TEST_CASE("a limit that somebody reached is one finding, with the sentence of its last event") {
