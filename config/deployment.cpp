@@ -268,7 +268,7 @@ private:
                 problems_.add(at, in_quotes(address.text()) + " needs" + expected);
             }
         };
-        for (std::size_t i = 0; i < machine.listen.size(); ++i) {
+        for (std::size_t i = 0; draft.has_listen && i < machine.listen.size(); ++i) {
             check(machine.listen[i], draft.listen[i]);
         }
         for (std::size_t i = 0; i < machine.links.size(); ++i) {

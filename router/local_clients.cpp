@@ -354,7 +354,8 @@ void LocalClients::on_discard(Connection& connection, base::ByteView body) {
     }
     if (discard->notifies &&
         ((connection.rules != nullptr &&
-          !may_send(*connection.rules, discard->source, of_.options.machine)) ||
+          (!connection.rules->why_no_offers.empty() ||
+           !may_send(*connection.rules, discard->source, of_.options.machine))) ||
          discard->code == refusal_code(Refusal::forbidden))) {
         discard->notifies = false;  // libraries take `forbidden` for the refusal of an ATTACH
         of_.forwarder.counters().errors_suppressed += discard->count;

@@ -76,8 +76,8 @@ public:
         std::string owner;  // see owner_of()
         std::string service;
         envelope::Hello hello;
-        bool is_accepting = false;              // `accept`: the handler of `service` will join it
-        bool can_retry = false;                 // it makes its call again if the router restarts
+        bool is_accepting = false;  // `accept`: the handler of `service` will join it
+        bool can_retry = false;     // it makes its call again if the router restarts
         std::shared_ptr<const Arrival> arrival{};  // see StreamCaller::client
     };
     // Returns the clients that have sent nothing but their HELLO, as they must.

@@ -127,6 +127,9 @@ std::optional<AddressCheck::Wrong> AddressCheck::check_answer_address(Transit& t
 std::optional<AddressCheck::Wrong> AddressCheck::check_destination(Connection& from,
                                                                    const Transit& transit) {
     const envelope::EnvelopeView& view = transit.view;
+    if (forges_answer(from, view)) {
+        return because(Refusal::forbidden, from.rules->why_no_offers);
+    }
     if (!from.rules->limits_destinations() ||
         (!from.forwarding.allowed_destination.empty() &&
          view.destination == from.forwarding.allowed_destination)) {

@@ -62,6 +62,14 @@ public:
 
     // True if an envelope that has an id passes both checks with this `replyTo`.
     static bool is_good_reply_to(std::string_view address);
+    // True if a client that may only call sends an answer, or has one sent to another client. It could
+    // otherwise answer in the place of a service. `from` has rules.
+    static bool forges_answer(const Connection& from, const envelope::EnvelopeView& view) {
+        return !from.rules->why_no_offers.empty() &&
+               (view.is_answer() ||
+                (view.reply_to.starts_with(envelope::client_prefix) &&
+                 view.reply_to != from.address && view.reply_to != from.client));
+    }
 
 private:
     Wrong because(Refusal refusal, base::Reason why) {

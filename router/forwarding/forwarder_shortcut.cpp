@@ -278,8 +278,9 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
         state.envelopes_in + 1 >= state.next_sampled) {
         return false;
     }
-    if (from.rules != nullptr && from.rules->limits_destinations() &&
-        to.text != state.allowed_destination) {
+    if (from.rules != nullptr &&
+        (AddressCheck::forges_answer(from, view) ||
+         (from.rules->limits_destinations() && to.text != state.allowed_destination))) {
         return false;
     }
     Shortcut out{

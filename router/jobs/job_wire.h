@@ -98,8 +98,8 @@ struct JobNote {
     std::string text{};                                          // a machine, or a reason
     std::optional<std::pair<JobTicket, JobRequest>> searched{};  // for `search`
     std::optional<std::uint64_t> running_ms{};
-    GrantNumber grant = 0;                                       // from the owner
-    std::size_t padding = 0;                                     // makes a `query` a probe
+    GrantNumber grant = 0;    // from the owner
+    std::size_t padding = 0;  // makes a `query` a probe
 };
 
 // A tag makes an envelope longer by less than this.

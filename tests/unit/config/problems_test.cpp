@@ -170,7 +170,8 @@ TEST_SUITE("config.problems") {
              "d.yml:4:13: `tls://1.2.3.4:5` needs certificates: expected `security: {certificates: "
              "DIR}`"},
             {terminal("name: x, type: local, address: 'tls://1.2.3.4:5'"), "...needs certificates"},
-            {terminal("name: to-b, type: network, address: 'wss://1.2.3.4:5'") + "insecure: true\n",
+            {"machines:\n  b: {security: {certificates: certs}}\n  a:\n    terminals:\n"
+             "      - {name: to-b, type: network, address: 'wss://1.2.3.4:5'}\n",
              "...needs certificates"},
             {"machines:\n  b:\n  a:\n    security: {certificates: certs}\n    terminals:\n"
              "      - {name: to-b, type: network, address: 'tls://1.2.3.4:5'}\n",

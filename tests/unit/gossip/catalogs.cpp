@@ -305,6 +305,7 @@ TEST_SUITE("gossip.long_catalogs") {
         t.gossip.set_services([=](const auto&) { return many_services(50'000, "x"); }, t.now);
         t.gossip.on_link_up(1, "b", 1, t.now, {.max_frame = 1024});
         t.names[1] = "b";
+        t.wait(seconds(1));
         t.want(1, "a");
         std::size_t sent = 0;
         for (auto out = t.gossip.take_outgoing(); !out.empty(); out = t.gossip.take_outgoing()) {

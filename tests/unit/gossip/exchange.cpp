@@ -156,22 +156,26 @@ TEST_SUITE("gossip.exchange") {
         t.gossip.on_link_up(2, "c", 1, t.now);
         Gossip c(Options{}, "c", 1);
         c.on_link_up(9, "a", 1, t.now);
-        c.take_outgoing();
         std::size_t sent = 0;
         bool whole = false;
-        for (auto batch = t.gossip.take_outgoing(); !batch.empty();
-             batch = t.gossip.take_outgoing()) {
-            REQUIRE(batch.size() == 1);
-            const auto read = envelope::read_announce(batch[0].body);
-            CHECK(batch[0].body.size() < 70'000);
-            CHECK(read->full == !whole);  // all routes first, then the catalogs
-            whole = !read->more;
-            CHECK((whole || read->catalogs.empty()));
-            c.on_announce(9, batch[0].body, t.now);
+        for (int turn = 0; turn < 500; ++turn, t.now += milliseconds(1)) {
+            t.gossip.on_deadline(t.now);
+            for (const Gossip::Outgoing& one : t.gossip.take_outgoing()) {
+                if (one.link != 2) {
+                    continue;
+                }
+                const auto read = envelope::read_announce(one.body);
+                CHECK(one.body.size() < 70'000);
+                CHECK(read->full == !whole);  // all routes first, then the catalogs
+                whole = !read->more;
+                CHECK((whole || read->catalogs.empty()));
+                c.on_announce(9, one.body, t.now);
+                ++sent;
+            }
+            c.on_deadline(t.now);
             for (const Gossip::Outgoing& wants : c.take_outgoing()) {
                 t.gossip.on_announce(2, wants.body, t.now);
             }
-            ++sent;
         }
         CHECK(sent > 40);
         CHECK(c.machines().size() == 2003);

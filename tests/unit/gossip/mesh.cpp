@@ -80,6 +80,19 @@ void Mesh::disconnect(std::size_t index) {
     }
 }
 
+// A real link loses announcements only with its connection, and is then resumed.
+void Mesh::end_faults() {
+    options_.loss_percent = 0;
+    for (std::size_t index = 0; lossy_ && index < edges_.size(); ++index) {
+        for (const std::size_t node : edges_[index].end) {
+            if (edges_[index].carries) {
+                nodes_[node].gossip->on_link_resumed(static_cast<LinkId>(index), now_);
+                after(node);
+            }
+        }
+    }
+}
+
 void Mesh::cut(std::size_t edge) {
     disconnect(edge);
 }

@@ -29,7 +29,7 @@ public:
 
     void run(base::Duration duration);
     void fault();  // breaks or repairs something
-    void end_faults() { options_.loss_percent = 0; }
+    void end_faults();
     void check_settled();
 
     void cut(std::size_t edge);

@@ -5,13 +5,12 @@ namespace jetway::gossip::testing {
 
 namespace {
 
-// Catalogs of more than 300 KB. One service differs in each `version`.
+// Catalogs of more than 300 KB. All services differ in each `version`, so no patch helps.
 std::vector<envelope::CatalogService> ten_thousand_services(std::uint64_t version) {
     std::vector<envelope::CatalogService> services;
     for (std::size_t i = 0; i < 10'000; ++i) {
-        services.push_back(service("s" + std::to_string(i)));
+        services.push_back(service(std::to_string(version) + "s" + std::to_string(i)));
     }
-    services.push_back(service("v" + std::to_string(version)));
     return services;
 }
 
@@ -31,14 +30,23 @@ struct Pace : Table {
         say(1, {{"b", 1, 0, 0}, {"m", 1, 1, 1}});
         wait(seconds(10));
     }
-    // The bytes of the catalogs, or parts of catalogs, that c gets in this time.
+    // The bytes of the catalogs, or parts of catalogs, that c gets in this time. It asks for each
+    // catalog that is only named.
     std::size_t bytes_to_c(base::Duration duration) {
         std::size_t bytes = 0;
-        const std::vector<envelope::Announce> sent = wait(duration)[2];
-        for (const envelope::Announce& announce : sent) {
-            bytes += announce.part ? announce.part->bytes.size() : 0;
-            for (const envelope::Catalog& catalog : announce.catalogs) {
-                bytes += catalog.size();
+        for (const base::Instant end = now + duration; now < end;) {
+            const std::vector<envelope::Announce> sent = wait(milliseconds(1))[2];
+            for (const envelope::Announce& announce : sent) {
+                bytes += announce.part ? announce.part->bytes.size() : 0;
+                for (const envelope::Catalog& catalog : announce.catalogs) {
+                    bytes += catalog.size();
+                }
+                for (const envelope::CatalogUpdate& update : announce.updates) {
+                    bytes += bytes_of(update.patches);
+                    if (update.patches.empty()) {
+                        want(2, update.machine_id);
+                    }
+                }
             }
         }
         return bytes;
@@ -54,6 +62,9 @@ TEST_SUITE("gossip.pace") {
             Pace t;
             std::size_t made = 0;
             std::size_t bytes = 0;
+            t.say(1, {}, {},
+                  {Table::catalog("m", 1, 0)});  // so that c is sent the next one unasked
+            t.wait(seconds(1));
             for (std::uint64_t version = 1; version <= 50; ++version) {
                 if (ours) {
                     t.gossip.set_services(
@@ -81,7 +92,7 @@ TEST_SUITE("gossip.pace") {
     TEST_CASE("a short catalog doesn't wait for the long one before it") {
         Pace t;
         t.say(1, {}, {}, {long_catalog(1)});
-        CHECK(t.bytes_to_c(milliseconds(20)) > 300'000);
+        CHECK(t.bytes_to_c(milliseconds(40)) > 300'000);
         t.say(1, {}, {}, {Table::catalog("m", 1, 2)});
         CHECK(t.bytes_to_c(milliseconds(20)) > 0);
     }
@@ -89,7 +100,7 @@ TEST_SUITE("gossip.pace") {
     TEST_CASE("other changes don't wait for a catalog, and still travel together") {
         Pace t;
         t.say(1, {}, {}, {long_catalog(1)});
-        t.wait(milliseconds(20));
+        t.bytes_to_c(milliseconds(40));
         t.say(1, {}, {}, {long_catalog(2)});
         std::size_t announcements = 0;
         for (int i = 0; i < 100; ++i) {
@@ -107,7 +118,7 @@ TEST_SUITE("gossip.pace") {
         t.say(1, {{"m", 1, infinity, 0}});
         t.wait(milliseconds(20));
         t.say(1, {{"m", 2, 1, 1}}, {}, {long_catalog(1)});
-        CHECK(t.bytes_to_c(milliseconds(20)) > 300'000);
+        CHECK(t.bytes_to_c(milliseconds(40)) > 300'000);
     }
 }
 

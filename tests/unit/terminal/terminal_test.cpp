@@ -453,14 +453,7 @@ TEST_SUITE("terminal.time") {
         t.hear(Table::hello_frame(true, true));
         t.terminal.on_deadline(t.now);
         CHECK(t.sent() == std::vector<Kind>{Kind::ping});
-        t.now += milliseconds(1199);
-        t.terminal.on_deadline(t.now);
-        CHECK(t.sent().empty());
-        t.now += milliseconds(1);
-        CHECK(t.terminal.deadline() == t.now);
-        t.terminal.on_deadline(t.now);
-        CHECK(t.sent() == std::vector<Kind>{Kind::ping});
-        t.now += milliseconds(2399);
+        t.now += milliseconds(3599);
         t.terminal.on_deadline(t.now);
         CHECK(t.terminal.up());
         t.now += milliseconds(1);

@@ -170,6 +170,17 @@ class OtherAccounts(JoinedMesh):
         as_other = ("setpriv", f"--reuid={OTHER}", f"--regid={OTHER}", "--clear-groups")
         self.assertEqual(run_jetway("publish", "door/code", "1", socket=hub.socket, inside=as_other).returncode, 6)
 
+    def test_a_caller_cannot_answer_in_the_place_of_a_service(self):
+        hub = self.init()
+        victim = hub.client()
+        with visitors.as_account(OTHER):
+            caller = hub.client()
+        caller.send(victim.address, "forged", in_reply_to=1)
+        caller.send("echo", "forged", reply_to=victim.address, id=1)
+        self.assertEqual(caller.request("echo", "own").data, "own")
+        self.assertEqual(hub.refused("forbidden"), 2)
+        self.assertEqual(victim.request("echo", "true").data, "true")
+
     def test_init_trusts_whoever_ran_sudo(self):
         done = run_jetway("init", "--address", self.free_address(), "--listen", self.free_address(), "--machine", "hub",
                           "--file", self.file("hub"), inside=("env", "SUDO_USER=nobody"))

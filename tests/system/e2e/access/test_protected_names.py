@@ -19,7 +19,8 @@ class ProtectedNames(JoinedMesh):
         self.add("store", "guest")
         ((self.host, (self.dns, self.forward)),) = free_addresses(1, ports=2)
         self.change("hub", f'    forwards: [{{listen: "{self.host}:{self.forward}", to: db}}]\n', before="admin:")
-        self.change("hub", f'names: {{listen: ["{self.host}:{self.dns}"], doors: 10.99.1.0/24, domains: [books.internal]}}\ninsecure: true\n')
+        self.change("hub", f'names: {{listen: ["{self.host}:{self.dns}"], doors: 10.99.1.0/24, '
+                           'domains: [books.internal]}\ninsecure: true\n')
         self.servers = {machine: self.web_server(machine) for machine in ("store", "guest")}
 
     def change(self, machine, lines, before=None):

@@ -61,7 +61,8 @@ machines:
     def is_readable(self, a, b):
         self.carried.clear()
         self.world.serve(b, "work")
-        self.assertEqual(until(lambda client=a.client(): client.request("work", "private words").data, 30), "private words")
+        client = a.client()
+        self.assertEqual(until(lambda: client.request("work", "private words").data, 30), "private words")
         self.assertTrue(self.carried)
         return b"private words" in self.carried
 
@@ -128,7 +129,8 @@ machines:
         self.assertNotIn(SECRET.encode(), pathlib.Path(f"/proc/{a.pid}/environ").read_bytes())
         self.world.process("env", BINARY, "serve", "env", "--exec", "env", "--socket", a.socket,
                            env={"JETWAY_SECRET": SECRET})
-        variables = until(lambda client=a.client(): client.request("env", "").data, 30)
+        client = a.client()
+        variables = until(lambda: client.request("env", "").data, 30)
         self.assertIn("PATH=", variables)
         self.assertNotIn(SECRET, variables)
 

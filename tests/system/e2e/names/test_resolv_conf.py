@@ -70,8 +70,8 @@ class ResolvConf(TestCase):
     def address_of(self, name: str) -> str:
         return self.shell(f"getent ahostsv4 {name}").split(" ")[0]
 
-    def await_server(self, number: int, name: str = "www.example.com") -> None:
-        until(lambda: self.address_of("ns.mesh.internal") == "127.0.0.153" and
+    def await_server(self, number: int, name: str = "www.example.com", domain: str = "mesh.internal") -> None:
+        until(lambda: self.address_of(f"ns.{domain}") == "127.0.0.153" and
               self.address_of(name) == f"192.0.2.{number}",
               what=f"mesh names, and {name} from server {number}", every=0.1)
 
@@ -113,7 +113,7 @@ class ResolvConf(TestCase):
         self.router.signal(signal.SIGHUP)
         until(lambda: "search corp.internal\n" in self.resolv.read_text(), what="the new domain", every=0.1)
         self.resolv.write_text(SECOND)
-        self.await_server(2)
+        self.await_server(2, domain="corp.internal")
         self.names("--undo")
         self.assert_files(SECOND)
 

@@ -71,15 +71,15 @@ TEST_SUITE("console.causes") {
         check_diagnosis(certificate_of_store, "wrong-certificate", "store", [](const Json& fields) {
             return findings_of_warning("TLS failed", fields).empty();
         });
-        check_diagnosis(
-            "our certificate was refused: ours is for store", "own-certificate-refused", "",
-            [](const Json& fields) {
-                std::vector<RouterAnswers> routers = app_store_and_laptop();
-                routers[0].events = one_warning(
-                    "TLS failed", {{"causeCode", "wrong-certificate"}, {"causeMachine", "store"}});
-                routers[1].events = one_warning("handshake refused", fields);
-                return examine(routers).empty();
-            });
+        check_diagnosis("our certificate was refused: ours is for store", "own-certificate-refused",
+                        "", [](const Json& fields) {
+                            std::vector<RouterAnswers> routers = app_store_and_laptop();
+                            routers[0].events = one_warning(
+                                "TLS failed",
+                                {{"causeCode", "wrong-certificate"}, {"causeMachine", "store"}});
+                            routers[1].events = one_warning("handshake refused", fields);
+                            return examine(routers).empty();
+                        });
     }
 
     TEST_CASE("a stranger's certificate is a finding, whose text doesn't show the cause") {

@@ -216,6 +216,7 @@ TEST_SUITE("router.jobs") {
             CHECK(mesh.caller->error() == "failed");
         }
         SUBCASE("its worker gives it up") {
+            error.has_begun = true;
             error.cause = base::cause::given_up;
             first.detach({"farm"});
             mesh.answer(first, first.only(), &error);
