@@ -79,12 +79,15 @@ class Tidy:
         path = str(self.root / file)
 
         def nearness(other: str) -> tuple[int, bool]:  # a client program doesn't see the project's headers
-            return len(os.path.commonprefix([other, path])), f"-I{self.root} " in self.commands[other]
+            shared = os.path.commonprefix([other, path])
+            is_beside = os.path.dirname(other) == os.path.dirname(path)  # else only whole folder names count
+            return len(shared if is_beside else shared.rpartition("/")[0]), f"-I{self.root} " in self.commands[other]
 
         return self.commands[max(self.commands, key=nearness)]
 
     def _compiler(self, file: str) -> list[str]:
-        return [*shlex.split(self._command(file).partition(" -o ")[0]), "-w", "-x", "c++"]
+        library = [f"-I{self.root}/clients/cpp/include"] if file.startswith("tests/fuzz/") else []  # not in this build
+        return [*shlex.split(self._command(file).partition(" -o ")[0]), *library, "-w", "-x", "c++"]
 
     def _batch_name(self, file: str) -> str:
         path = self.root / file

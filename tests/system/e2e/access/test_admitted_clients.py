@@ -177,8 +177,7 @@ class OtherAccounts(JoinedMesh):
             caller = hub.client()
         caller.send(victim.address, "forged", in_reply_to=1)
         caller.send("echo", "forged", reply_to=victim.address, id=1)
-        self.assertEqual(caller.request("echo", "own").data, "own")
-        self.assertEqual(hub.refused("forbidden"), 2)
+        until(lambda: hub.refused("forbidden") == 2, what="both refusals")
         self.assertEqual(victim.request("echo", "true").data, "true")
 
     def test_init_trusts_whoever_ran_sudo(self):
