@@ -117,7 +117,8 @@ class Line(WithRelease, TestCase):
 
     def test_both_releases_join_through_a_seed_of_either(self):
         machines = "".join(f'  {name}: {{listen: "{at}"}}\n' for name, at in zip(MACHINES, self.addresses, strict=True))
-        self.file = self.world.write("deployment.yml", f'seeds: ["{self.addresses[0]}"]\nmachines:\n{machines}')
+        self.file = self.world.write("deployment.yml",
+                                     f'insecure: true\nseeds: ["{self.addresses[0]}"]\nmachines:\n{machines}')
         routers = list(map(self.start, MACHINES))
         self.assert_whole(routers)
         routers[0].kill()

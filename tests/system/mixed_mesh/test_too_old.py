@@ -16,7 +16,7 @@ class TooOld(TestCase):
     def start(self, dials):
         """`dials` says for each machine which other one it dials."""
         at = {machine: free_address() for machine in dials}
-        text = "admin: {listen: []}\nmachines:\n"
+        text = "insecure: true\nadmin: {listen: []}\nmachines:\n"
         for machine, peer in dials.items():
             link = f'{{name: to-{peer}, type: network, address: "{at[peer]}"}}' if peer else ""
             text += f'  {machine}: {{listen: "{at[machine]}", terminals: [{link}]}}\n'
