@@ -19,8 +19,9 @@ RUN groupadd --gid 10001 jetway \
  && install -d /etc/jetway
 # The router puts its sockets into /run/jetway, and the tools look for them there.
 ENV XDG_RUNTIME_DIR=/run
-# It keeps its secret and its state here. Give the folder a volume.
+# It keeps its secret and its state here, also if the container is read-only.
 ENV STATE_DIRECTORY=/var/lib/jetway
+VOLUME /var/lib/jetway
 USER jetway
 HEALTHCHECK --interval=5s --timeout=3s --start-period=5s --retries=2 CMD ["jetway", "status"]
 ENTRYPOINT ["jetway"]

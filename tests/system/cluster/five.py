@@ -33,7 +33,7 @@ def override(folder, clocked):
         clock_files = (f"      - {FAKETIME}:/faketime.so:ro\n      - {folder}/clock:/etc/clock:ro\n"
                        if machine == clocked else "")
         return (f"  {machine}:\n{networks}{clock}    volumes:\n      - {folder}/deployment.yml:/etc/jetway/deployment.yml:ro\n"
-                f"      - {folder}/{machine}:/run/jetway\n{clock_files}")
+                f"      - {folder}/{machine}:/run/jetway\n      - state:/var/lib/jetway\n{clock_files}")
 
     def service(name, service, machine):
         return (f"  {name}:\n    entrypoint: [/jetway-numbered]\n"

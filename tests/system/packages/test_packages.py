@@ -122,7 +122,7 @@ class Packages(unittest.TestCase):
         init, invite, join = from_readme("jetway init").splitlines()
         self.assertIn("The router runs.", self.paste(hub, "root", init))
         for name in ("server", "office", "home"):
-            token = self.paste(hub, "root", invite.replace("laptop", name)).split()[-1]
+            token = self.paste(hub, "root", invite.replace("laptop --call '*'", name)).split()[-1]
             self.assertIn("is connected", self.paste(systems[name], "root", join.replace("TOKEN", token)))
 
         def members(system):
