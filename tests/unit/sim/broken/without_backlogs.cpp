@@ -3,8 +3,8 @@
 namespace jetway::sim {
 
 TEST_SUITE("sim.pipeline") {
-    TEST_CASE("if a router ignores the backlogs of its clients, too much waits for a stage") {
-        CHECK(testing::first_violation(60, "too much waits for", {.most_machines = 4}) != "");
+    TEST_CASE("if a router ignores the backlogs of its clients, a stage loses messages") {
+        CHECK(testing::first_violation(120, "0 others reported", {.most_machines = 4}, 38) != "");
     }
 }
 
