@@ -148,6 +148,7 @@ class InKubernetes(AppliedMesh):
         self.assertIn("web", self.kubectl("exec", "deployment/mesh-gateway", "--", "/jetway", "services"))
         self.assertEqual(self.kubectl("get", "pdb/mesh-gateway", "-o", "jsonpath={.status.disruptionsAllowed}"), "1")
         self.assertNotIn("warning:", self.kubectl("logs", "--tail=-1", "--selector", GATEWAY))
+        self.assertIsNone(fetches.end())  # its next fetch would wait for the service
         self.cluster.run("helm", "uninstall", "mesh")
         eventually(lambda: not self.members(), "a mesh without pods")
 

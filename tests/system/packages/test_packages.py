@@ -9,6 +9,7 @@ import tempfile
 import time
 import unittest
 
+from tests.fixtures.harness import BINARY
 from tests.fixtures.pages import block_with
 from tests.fixtures.systems.internet import Internet
 from tests.fixtures.systems.system import (
@@ -107,6 +108,21 @@ class Packages(unittest.TestCase):
                     print(system.run("journalctl", "--lines", "30", "--unit", "jetway*").stdout)
                     raise
         self.remove(system, before)
+
+    def test_whoever_installs_with_sudo_may_offer_and_a_refusal_says_how_others_can(self):
+        for file, install in (self.router_package, "apt-get install --yes --no-install-recommends {}"), (
+                BINARY.with_name("jetway-static"), "{} install"):
+            system = self.system("systemd", "sudo")
+            system.write("/etc/sudoers.d/admin", "admin ALL=(ALL) NOPASSWD: ALL\n")
+            system.shell("useradd --create-home admin; useradd --create-home web")
+            self.paste(system, "admin", "sudo " + install.format(*system.copy(file)))
+            jetway = "PATH=$PATH:/usr/local/bin timeout 2 jetway"
+            offer = f"{jetway} serve login --echo"
+            self.assertIn("serving as login", self.paste(system, "admin", offer))
+            self.assertEqual(self.paste(system, "web", f"{jetway} request echo hello").strip(), "hello")
+            remedy = re.search(r"To admit that user: (.*reload jetway)", self.paste(system, "web", offer))[1]
+            self.paste(system, "admin", remedy)
+            until(lambda at=system, command=offer: "serving as login" in self.paste(at, "web", command), 20, "the offer")
 
     def test_four_machines_become_a_mesh_as_the_readme_says(self):
         internet = Internet()
