@@ -8,7 +8,7 @@
 namespace jetway::names {
 
 LanNames::Use LanNames::use_of(std::string_view name) const {
-    // Nobody has these on the Internet.
+    // The Internet has no names below these domains.
     constexpr std::array<std::string_view, 3> of_anyone = {"local", "test", "example"};
     constexpr std::array<std::string_view, 3> of_lans = {"internal", "lan", "home.arpa"};
     const auto is_in = [name](std::string_view parent) {
