@@ -202,13 +202,17 @@ std::size_t packed_size(const Fate& fate) {
 void append_receipt(base::Bytes& to, const Receipt& receipt) {
     const auto mark = [](bool is_set, ReceiptMark bit) { return is_set ? unsigned{bit} : 0U; };
     Packer packer(to);
-    packer.array(6).number(receipt.flow).number(receipt.received);
+    const bool is_long = receipt.memory_ms || receipt.hops != 0;
+    packer.array(is_long ? 8 : 6).number(receipt.flow).number(receipt.received);
     receipt.gap ? packer.number(*receipt.gap) : packer.nil();
     append_optional_error(to, receipt.closed.get());
     packer.number(mark(receipt.is_awaited, awaited) | mark(receipt.is_in_doubt, in_doubt) |
                   mark(receipt.is_restored, restored) | mark(receipt.is_unknown, unknown) |
                   mark(receipt.is_bounce, bounce));
     append_fates(to, receipt.fates);
+    if (is_long) {
+        packer.number(receipt.memory_ms.value_or(0)).number(receipt.hops);
+    }
 }
 
 std::optional<Receipt> read_receipt(base::ByteView data) {
@@ -228,7 +232,9 @@ std::optional<Receipt> read_receipt(base::ByteView data) {
         receipt.gap = static_cast<std::uint8_t>(gap);
     }
     if (!read_optional_error(cursor, receipt.closed) || !cursor.read_unsigned(marks) ||
-        !read_elements(cursor, receipt.fates, read_fate)) {
+        !read_elements(cursor, receipt.fates, read_fate) ||
+        (size >= 8 && !(cursor.read_unsigned(receipt.memory_ms.emplace()) &&
+                        cursor.read_unsigned(receipt.hops)))) {
         return std::nullopt;
     }
     receipt.is_awaited = (marks & awaited) != 0;
@@ -240,7 +246,8 @@ std::optional<Receipt> read_receipt(base::ByteView data) {
 }
 
 void append_probe(base::Bytes& to, const Probe& probe) {
-    Packer(to).array(3).number(probe.settled).number(probe.skipped).boolean(probe.wants_history);
+    Packer(to).array(4).number(probe.settled).number(probe.skipped);
+    Packer(to).boolean(probe.wants_history).boolean(probe.is_last);
 }
 
 std::optional<Probe> read_probe(base::ByteView data) {
@@ -249,7 +256,8 @@ std::optional<Probe> read_probe(base::ByteView data) {
     std::uint32_t size = 0;
     return cursor.read_array(size) && size >= 3 && read_flow_number(cursor, probe.settled) &&
                    read_flow_number(cursor, probe.skipped) &&
-                   cursor.read_boolean(probe.wants_history)
+                   cursor.read_boolean(probe.wants_history) &&
+                   (size < 4 || cursor.read_boolean(probe.is_last))
                ? std::optional(probe)
                : std::nullopt;
 }

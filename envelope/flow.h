@@ -28,7 +28,7 @@ struct FlowTag {
     FlowId flow = 0;
     FlowNumber number = 0;
     std::uint8_t round = 0;     // counts the times that the first router has gone back
-    bool is_duplicate = false;  // another flow has carried it, and a handler may have got it
+    bool is_duplicate = false;  // it is a rerun
 };
 
 // Writes the number into a tagged envelope, or into its beginning.
@@ -107,8 +107,11 @@ struct Receipt {
     bool is_in_doubt = false;  // an instance has vanished, and may still continue its session
     bool is_restored = false;  // by a program, after its router was killed
     bool is_unknown = false;   // the router before this one has taken the flow with it
-    bool is_bounce = false;    // a router on the way refuses the messages in `fates`
+    bool is_bounce = false;    // a router on the way refuses or releases the messages in `fates`
     std::vector<Fate> fates{};
+    // While nothing is received: the router has forgotten no flow that was in use so lately.
+    std::optional<std::uint64_t> memory_ms{};
+    std::uint64_t hops = 0;  // that the released messages of a bounce had left
 };
 
 void append_receipt(base::Bytes& to, const Receipt& receipt);
@@ -119,6 +122,7 @@ struct Probe {
     FlowNumber settled = 0;      // the first router knows the fate of all messages up to this one
     FlowNumber skipped = 0;      // so many messages will never come, from the probe's number on
     bool wants_history = false;  // a receipt may have been lost
+    bool is_last = false;        // the first router has forgotten the flow, and wants no receipt
 };
 
 void append_probe(base::Bytes& to, const Probe& probe);

@@ -12,7 +12,6 @@ namespace jetway::envelope {
 namespace notice {
 
 inline constexpr std::string_view direct = "direct";
-inline constexpr std::string_view copied = "copied";
 inline constexpr std::string_view cancelled = "cancelled";
 inline constexpr std::string_view answered = "answered";
 inline constexpr std::string_view returned = "return";
@@ -30,7 +29,6 @@ inline constexpr std::string_view pool_too_far = "pool-too-far";  // it ignores 
 enum class Subject : std::uint8_t {
     unknown,
     direct_link,
-    copies,        // of requests that have taken a second route
     cancellation,  // of one request; its `source` is the caller
     request,       // one that is answered, returned or watched
     flow,
@@ -47,7 +45,7 @@ constexpr Subject subject_of(std::string_view code) {
     if (code == pool_grant || code == pool_too_far) {
         return offered_slots;
     }
-    if (code == answered || code == returned || code == pool_return || code == pool_watch) {
+    if (code == answered || code == pool_return || code == pool_watch) {
         return request;
     }
     if (code == receipt || code == probe) {
@@ -55,12 +53,18 @@ constexpr Subject subject_of(std::string_view code) {
     }
     return code == pool_jobs   ? job_notes
            : code == cancelled ? cancellation
-           : code == copied    ? copies
            : code == direct    ? direct_link
                                : unknown;
 }
 
 }  // namespace notice
+
+// The address of the flow that this envelope probes, or nothing if it is no probe.
+inline std::string probed_address(const EnvelopeView& view) {
+    ErrorFields error =
+        view.error.empty() || !view.in_reply_to.empty() ? ErrorFields{} : read_error(view.error);
+    return error.code == notice::probe ? std::move(error.destination) : std::string();
+}
 
 // Between routers, a job and its outcome have this as their first key, here as msgpack.
 inline constexpr std::string_view job_tag_key = "\xaajetway:job";

@@ -78,7 +78,7 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Handover, machine, incarnation, made_at, made
 
 // The hand-over of 0.2.0 lacks these. A missing key gets its default, so more can be added.
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(ReportTo, party, number, kind)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(DeliveryMark, order, report_to)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(DeliveryMark, order, report_to, reruns)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(JobTicket, job, attempt, number, owner_incarnation,
                                                 worker_incarnation, loss_timeout_ms, has_reruns,
                                                 has_known_receiver, has_several_receivers, receiver,
@@ -118,9 +118,10 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(KeptJobs, incarnations, owned, a
 
 // A backlog can have a million messages, so each is an array.
 void to_json(nlohmann::json& to, const StoredLane::Message& one) {
-    const auto& [order, report_to, flags, hops] = one.kept;
-    to = nlohmann::json::array({one.number, order, report_to.party, report_to.number,
-                                report_to.kind, flags, hops, one.body, one.is_protected});
+    const auto& [order, report_to, flags, hops, reruns, releases, since] = one.kept;
+    to =
+        nlohmann::json::array({one.number, order, report_to.party, report_to.number, report_to.kind,
+                               flags, hops, one.body, one.is_protected, reruns, since});
 }
 
 void from_json(const nlohmann::json& from, StoredLane::Message& one) {
@@ -128,18 +129,25 @@ void from_json(const nlohmann::json& from, StoredLane::Message& one) {
         {from.at(1), {from.at(2), from.at(3), from.at(4)}, from.at(5), from.at(6)}, from.at(0), {}};
     from.at(7).get_to(one.body);
     one.is_protected = from.size() > 8 && from.at(8).get<bool>();
+    if (from.size() > 10) {
+        from.at(9).get_to(one.kept.reruns);
+        from.at(10).get_to(one.kept.since);
+    }
 }
 
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(StoredLane::Flow, id, machine, incarnation,
                                                 is_protected, is_closed, next, received, round,
-                                                messages)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(StoredLane, source, destination, flows, parked)
+                                                messages, is_cut)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(StoredLane, source, destination, flows, parked,
+                                                calls)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Share::Run, count, order, wants_answer)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Share, client, part, open, begun)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Inflow, id, source, destination, is_protected,
                                                 is_local, next, closed, is_awaited, is_restored,
-                                                is_unknown, is_shared, services, shares, history)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(StoredDelivery, lanes, inflows, reports, order)
+                                                is_unknown, is_shared, services, shares, history,
+                                                is_contested)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(StoredDelivery, lanes, inflows, reports, order,
+                                                forgotten)
 
 std::string write_handover(const Handover& handover) {
     nlohmann::json all = handover;

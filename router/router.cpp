@@ -720,7 +720,6 @@ void Router::on_deadline(base::Instant now) {
         refresh();
         review_tunnels();
     }
-    farm_.pools().expire_copies(now);
     calls_.on_deadline(now);
     forwarder_.on_deadline(now);
 }
@@ -940,7 +939,7 @@ void Router::reconfigure(Options options, base::Instant now) {
     options.relays = options.relays && !options.access.is_confined &&
                      !records_.roles().own_claims().is_ephemeral;
     std::swap(options_, options);
-    forwarder_.on_options_changed();
+    forwarder_.on_options_changed(options_.access != options.access, now);
     gossip_.set_options(options_.gossip, now);
     set_gossip_rules();
     connections_.for_each([this](Connection& connection) {

@@ -243,7 +243,8 @@ void Router::restore(const services::Decisions& decisions, base::Instant now) {
 base::Result<base::Bytes> Router::respond(const ControlRequest& request) {
     refresh();
     const auto changed =
-        change_services(services_, request, table_, availability_.machines(), now_);
+        change_services(services_, request, table_, availability_.machines(),
+                        request.name == "policy" ? records_.machine_of_oldest_release() : "", now_);
     if (!changed) {
         return changed.error();
     }

@@ -208,10 +208,16 @@ void draw_services(Plan& plan, base::Random& random) {
         topology.policies.emplace(
             service_name::pool,
             *services::parse_policy("pool" + plan.pool.text(" ", "=")));
+        topology.policies.emplace(
+            service_name::plain,
+            *services::parse_policy("reruns=" + std::to_string(plan.plain_reruns())));
     }
     for (Machine& machine : topology.machines) {
         if (lists_pool) {
             machine.services.push_back(service_name::pool);
+            if (plan.plain_reruns() > 0) {
+                machine.services.push_back(service_name::plain);
+            }
         }
         if (plan.has(Work::byte_streams)) {
             machine.servers = {service_name::open_stream, service_name::protected_stream};

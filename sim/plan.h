@@ -56,6 +56,8 @@ struct Plan : Network {
 
     bool has(Fault fault) const;
     bool has(Work work) const { return works.contains(work); }
+    // In some runs, the service that is no pool has the pool's reruns, too.
+    std::uint32_t plain_reruns() const { return pool.reruns < 3 ? pool.reruns : 0; }
     bool has_programs() const;
     bool has_mesh_file() const;
     bool corrupts_bytes() const { return has(Fault::corrupt) && !has_tls; }

@@ -71,6 +71,7 @@ bool LinkSession::on_ack(std::uint64_t count) {
 void LinkSession::resume(std::uint64_t count, OutputQueue& queue) {
     ensure(on_ack(count), "resume() needs can_resume()");
     apart_ = {};
+    unwritten_after_ = sent_;
     if (withdrawn_.empty() || !has_pieces()) {
         for (const Kept& kept : kept_) {
             queue_again(kept, kept.begin, kept.end, queue);

@@ -61,7 +61,13 @@ public:
     // Keeps a frame while there is no connection.
     void keep_apart(const envelope::Header& header, base::ByteView body,
                     const std::shared_ptr<base::Bytes>* owner) {
+        unwritten_after_ = unwritten_end_ == sent_ ? unwritten_after_ : sent_;
         keep(apart_.push(header, body, owner));
+        unwritten_end_ = sent_;
+    }
+    // False if no connection has ever had the frame with this number.
+    bool was_written(std::uint64_t number) const {
+        return unwritten_end_ != sent_ || number <= unwritten_after_;
     }
     std::uint64_t sent() const { return sent_; }
     std::uint64_t acknowledged() const { return acknowledged_; }
@@ -153,6 +159,8 @@ private:
     std::deque<Kept> kept_;
     std::size_t kept_bytes_ = 0;
     std::uint64_t sent_ = 0;
+    std::uint64_t unwritten_after_ = 0;  // the frames between these two were kept apart
+    std::uint64_t unwritten_end_ = 0;
     std::uint64_t acknowledged_ = 0;
     OutputQueue apart_;  // holds frames that are sent while there is no connection
     std::uint64_t received_ = 0;

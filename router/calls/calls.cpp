@@ -130,7 +130,6 @@ void Calls::end_span_of(std::uint64_t request, base::ByteView error, base::Insta
 }
 
 void Calls::on_deadline(base::Instant now) {
-    protected_copies_.expire(now);
     for (InFlight::Answered& one : in_flight_.take_answered()) {
         if (const MachineEntry* sender = table().machine(one.sender);
             sender != nullptr && sender->reachable()) {
@@ -198,49 +197,22 @@ void Calls::take_request_notice(const Transit& transit, const envelope::ErrorFie
         }
         return;
     }
-    const bool is_envelope = notice->code == envelope::notice::returned;
-    if ((is_envelope ? take_back(*notice, is_trusted, now)
-                     : farm_->take_request_notice(*notice, transit, now)) ||
-        notice->code == envelope::notice::pool_watch) {
-        return;
+    if (notice->code == envelope::notice::pool_watch) {
+        return farm_->watch(*notice, transit, now);
     }
-    // The copy is gone. So an error follows in this router's name, which its clients believe.
+    // A worker's router of 0.6.0 returns a job that had no room for a ticket. So an error follows in
+    // this router's name, which its clients believe.
     const std::optional<JobHooks::Running> job = farm_->running(notice->key());
     if (job ? job->machine == notice->machine && (is_trusted || !job->is_protected)
             : outlet_.access().may_fail(transit, notice->answer_to, notice->id)) {
         const Refusal refusal = notice->is_duplicate ? Refusal::link_lost : Refusal::no_instance;
         fail(notice->answer_to, notice->id,
              {std::string(refusal_code(refusal)),
-              is_envelope
-                  ? "the instance at " + notice->machine + " has left before it got the envelope"
-                  : "the workers of " + notice->machine + " have ended before they took the job",
+              "the workers of " + notice->machine + " have ended before they took the job",
               {},
               notice->service},
              notice->is_protected, now);
     }
-}
-
-void Calls::give_back(Transit& transit, base::Instant now) {
-    send_notice(
-        RequestNotice::returning(envelope::notice::returned, transit, transit.view.destination),
-        now);
-    outlet_.drop_job(transit, Refusal::no_instance, now);
-}
-
-// Returns false unless the copy of the returned envelope is still here.
-bool Calls::take_back(const RequestNotice& notice, bool is_from_tunnel, base::Instant now) {
-    std::optional<WaitingQueue::Entry> copy = protected_copies_.take(
-        {notice.machine, notice.key(), notice.number, notice.service, is_from_tunnel});
-    if (!copy) {
-        return false;
-    }
-    ++counters_.returned;
-    Transit& transit = copy->ready(now);
-    --transit.hops;  // so machines that all give it back don't do so for ever
-    transit.expires = base::never;
-    transit.flags |= notice.is_duplicate ? envelope::flag::possible_duplicate : 0;
-    outlet_.send_elsewhere(transit, notice.machine, now);
-    return true;
 }
 
 // --- Cancellation
@@ -262,6 +234,7 @@ void Calls::cancel_at(std::string_view machine, std::string_view service,
 // Routers don't remember where they have bound a request, so each machine that may have it is told.
 void Calls::on_cancel(Connection& from, const envelope::Cancel& cancel, base::Instant now) {
     const Destination to = destinations_.look_up(cancel.address);
+    log_.on_ended(from.address, cancel.id);
     if (farm_->take_cancel({from.address, cancel.id}, now) || to.service == nullptr) {
         return;
     }

@@ -2,7 +2,7 @@
 // and it tells the tables that want to know. They all match by envelope::RequestKey.
 //
 //   on_request()     the instance is chosen        InFlight: `least-conn`, breakers, timeouts
-//   keep_copy()      it leaves in a tunnel         SentCopies, in case of give_back() at the other end
+//   log()            it leaves in a flow           RequestLog
 //   on_delivered()   a service here has got it     ServiceMeters, Tracer
 //   on_answer(), on_cancel()                       all of them
 //
@@ -13,7 +13,7 @@
 #include "envelope/request_key.h"
 #include "router/calls/in_flight.h"
 #include "router/calls/job_hooks.h"
-#include "router/calls/sent_copies.h"
+#include "router/calls/request_log.h"
 #include "router/calls/service_meters.h"
 #include "router/calls/tracer.h"
 #include "router/forwarding/access_check.h"
@@ -30,9 +30,6 @@ public:
     // Sends the jobs that have waited, and the envelopes that Calls makes. Forwarder implements it.
     class Outlet : public JobOutlet {
     public:
-        // Binds an envelope to another machine than this one, which has given it back.
-        virtual void send_elsewhere(Transit& transit, std::string_view machine,
-                                    base::Instant now) = 0;
         virtual const AccessCheck& access() const = 0;
     };
 
@@ -52,17 +49,6 @@ public:
     JobHooks& farm() { return *farm_; }
     const JobHooks& farm() const { return *farm_; }
 
-    // No other router can pass a protected envelope on. So its first router keeps a copy, and a
-    // machine whose instance has left gives the envelope back, by a notice.
-    void keep_copy(const SentCopies::State& state, std::string_view machine, base::ByteView head,
-                   base::ByteView rest, base::Instant now) {
-        protected_copies_.add(state, machine, head, rest, options_.terminal.queue, now);
-    }
-    static bool can_give_back(const Transit& transit, base::Instant now) {
-        return transit.is_returnable && now < transit.arrived + SentCopies::lifetime / 2 &&
-               transit.view.id.size() <= InFlight::longest_id && !transit.dry();
-    }
-    void give_back(Transit& transit, base::Instant now);
     // Call it before the envelope is sent: a refusal, which counts as an answer, can come at once.
     void on_request(const envelope::EnvelopeView& view, const Destination& to,
                     const Decision& decision, base::Instant now);
@@ -116,14 +102,13 @@ public:
 
     // Tells callers that the `timeout` of a policy is over, and their routers of answered hairpins.
     void on_deadline(base::Instant now);
-    base::Instant next_deadline() const {
-        return std::min(in_flight_.next_deadline(), protected_copies_.next_deadline());
-    }
+    base::Instant next_deadline() const { return in_flight_.next_deadline(); }
     // True if nothing waits for the end of a turn.
     bool is_idle() const { return !in_flight_.has_news(); }
     std::vector<base::Report> take_breaker_reports() { return in_flight_.take_reports(); }
 
     const InFlight& in_flight() const { return in_flight_; }
+    RequestLog& log() { return log_; }
     ServiceMeters& meters() { return meters_; }
     const ServiceMeters& meters() const { return meters_; }
     Tracer& tracer() { return tracer_; }
@@ -147,7 +132,6 @@ private:
     void end_span_of(std::uint64_t request, base::ByteView error, base::Instant now);
     void cancel_here(std::string_view service, const envelope::Cancel& cancel, Trust trust,
                      base::Instant now);
-    bool take_back(const RequestNotice& notice, bool is_from_tunnel, base::Instant now);
     const RouteTable& table() const { return destinations_.table(); }
 
     const Options& options_;
@@ -158,7 +142,7 @@ private:
     InFlight in_flight_;
     JobHooks no_farm_;
     JobHooks* farm_ = &no_farm_;
-    SentCopies protected_copies_;
+    RequestLog log_;
     ServiceMeters meters_{options_.metered_services};
     Tracer tracer_{options_.tracing};
 };

@@ -7,7 +7,7 @@
 //                            on_untagged_answer(), on_answer()
 //   its machine is chosen    take_request()
 //   it waits in a queue      on_carried(), at each beat
-//   it is for this router    take_notice(), take_request_notice(), drop_waiting()
+//   it is for this router    take_notice(), watch(), drop_waiting()
 //   it is refused            absorbs(), on_forbidden_notice(), take_error()
 //
 // Each default says "this is no job", so a router without the farm treats a pool like any service.
@@ -50,10 +50,6 @@ public:
     virtual bool take_notice(const Transit&, const envelope::ErrorFields&, base::Instant) {
         return true;
     }
-    // For `pool-return` and `pool-watch`.
-    virtual bool take_request_notice(const RequestNotice&, const Transit&, base::Instant) {
-        return false;
-    }
     // A client of this machine cancels a request, or another router does.
     virtual bool take_cancel(const envelope::Cancel&, base::Instant) { return false; }
     virtual bool drop_waiting(const envelope::Cancel&, base::Instant) { return false; }
@@ -84,6 +80,8 @@ public:
     }
     // No error follows a refused notice, so the farm may have to tell its sender.
     virtual void on_forbidden_notice(const envelope::EnvelopeView&, base::Instant) {}
+    // Another router asks this one to watch a hairpin job.
+    virtual void watch(const RequestNotice&, const Transit&, base::Instant) {}
     // The policy's timeout of a request is over.
     virtual void on_timed_out(const envelope::RequestKey&) {}
     // Returns false if nobody wants this job or answer any more.

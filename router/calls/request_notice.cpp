@@ -3,22 +3,8 @@
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
 #include "router/calls/in_flight.h"
-#include "router/calls/sent_copies.h"
 
 namespace jetway::router {
-
-RequestNotice RequestNotice::returning(std::string_view code, const Transit& transit,
-                                       std::string_view service) {
-    const envelope::EnvelopeView& view = transit.view;
-    return {.code = code,
-            .machine = std::string(envelope::split_address(view.source).machine),
-            .service = std::string(service),
-            .answer_to = std::string(view.answer_to()),
-            .id = {view.answer_id().begin(), view.answer_id().end()},
-            .is_protected = transit.is_protected,
-            .is_duplicate = transit.is_possible_duplicate(),
-            .number = SentCopies::fingerprint_of(view)};
-}
 
 std::optional<RequestNotice> RequestNotice::read(const Transit& notice,
                                                  const envelope::ErrorFields& error) {

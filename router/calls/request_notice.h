@@ -11,9 +11,6 @@
 namespace jetway::router {
 
 struct RequestNotice {
-    // Gives an envelope back to the router of its `source`.
-    static RequestNotice returning(std::string_view code, const Transit& transit,
-                                   std::string_view service);
     // Returns nothing if the notice is malformed. The result refers to the code of `error`.
     static std::optional<RequestNotice> read(const Transit& notice,
                                              const envelope::ErrorFields& error);

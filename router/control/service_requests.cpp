@@ -100,7 +100,8 @@ Result<void> drain(LocalServices& services, const ControlRequest& request, bool 
 
 // Without `policy`, the request changes nothing, and only asks for the present policies.
 Result<void> set_policy(LocalServices& services, const ControlRequest& request,
-                        const RouteTable& table, const Reachability& machines) {
+                        const RouteTable& table, const Reachability& machines,
+                        std::string_view old_machine) {
     const std::string service = argument(request, "service");
     const bool setting = request.texts.contains("policy");
     if (service.empty() && !setting) {
@@ -129,6 +130,11 @@ Result<void> set_policy(LocalServices& services, const ControlRequest& request,
         present = {*pool, is_commanded ? record->revision : 0};
     } else if (const auto last = is_commanded ? services::parse_policy(record->policy) : Error{}) {
         present = {*last, record->revision};
+    }
+    const Result<services::Policy> wanted = services::parse_policy(
+        argument(request, "policy"), present ? present->policy : services::Policy());
+    if (const auto why = wanted ? services::why_too_new(*wanted, old_machine) : std::nullopt) {
+        return *why;
     }
     return services.set_policy(service, argument(request, "policy"), present);
 }
@@ -325,11 +331,9 @@ std::set<std::string> unlisted_pools(const RouteTable& table, const Reachability
     return names;
 }
 
-Result<std::optional<Registration>> change_services(LocalServices& services,
-                                                    const ControlRequest& request,
-                                                    const RouteTable& table,
-                                                    const Reachability& machines,
-                                                    base::Instant now) {
+Result<std::optional<Registration>> change_services(
+    LocalServices& services, const ControlRequest& request, const RouteTable& table,
+    const Reachability& machines, std::string_view old_machine, base::Instant now) {
     const std::string service = argument(request, "service");
     const std::string address = argument(request, "address");
     const auto with = [](Result<Registration> changed) -> Result<std::optional<Registration>> {
@@ -371,7 +375,7 @@ Result<std::optional<Registration>> change_services(LocalServices& services,
     }
     const Result<void> done = request.name == "decisions" ? clear_decisions(services, request, now)
                               : request.name == "policy"
-                                  ? set_policy(services, request, table, machines)
+                                  ? set_policy(services, request, table, machines, old_machine)
                                   : drain(services, request, undrain || request.flag("undo"), now);
     if (!done) {
         return done.error();
@@ -415,7 +419,7 @@ base::Result<void> change_all_services(services::LocalServices& services,
         } else if (const RequestKind* kind = find_request(requests[i].name);
                    kind == nullptr || !kind->can_change_services()) {
             error = {"bad-envelope", requests[i].name + " changes nothing here"};
-        } else if (const auto done = change_services(next, requests[i], table, machines, now);
+        } else if (const auto done = change_services(next, requests[i], table, machines, {}, now);
                    !done) {
             error = done.error();
         }

@@ -11,10 +11,10 @@ using envelope::Fate;
 namespace {
 
 // Another try could pass, so the first router repeats the message.
-bool is_passing(Refusal refusal) {
+bool is_passing(Refusal refusal, const envelope::EnvelopeView& view) {
     using enum Refusal;
-    return refusal == no_route || refusal == no_instance || refusal == overloaded ||
-           refusal == link_lost || refusal == timeout;
+    return refusal == no_route || refusal == no_instance || refusal == link_lost ||
+           ((refusal == overloaded || refusal == timeout) && sort_of(view, false) == Sort::message);
 }
 
 }  // namespace
@@ -31,19 +31,21 @@ std::uint64_t StoredDelivery::unreceived() const {
     return count;
 }
 
-Delivery::Delivery(const Options& options, ConnectionTable& connections, const RouteTable& table,
-                   const Availability& availability, Counters& counters, Discards& discards,
+Delivery::Delivery(const Options& options, ConnectionTable& connections,
+                   const Destinations& destinations, const Availability& availability,
+                   const RequestLog& requests, Counters& counters, Discards& discards,
                    DeliveryOutlet& outlet)
     : options_(options),
       connections_(connections),
-      table_(table),
+      table_(destinations.table()),
       availability_(availability),
       counters_(counters),
       discards_(discards),
       outlet_(outlet),
-      lanes_(options, connections, table, availability, counters, outlet),
-      outflows_(options, table, availability, counters, lanes_, outlet, *this),
-      inflows_(options, connections, table, std::bind_front(&Delivery::send_receipt, this)) {}
+      lanes_(options, connections, table_, availability, counters, outlet),
+      outflows_(options, destinations, availability, requests, counters, lanes_, outlet, *this),
+      inflows_(options, connections, table_, availability,
+               std::bind_front(&Delivery::send_receipt, this)) {}
 
 void Delivery::start(std::uint64_t secret, base::Instant now) {
     outflows_.seed(secret);
@@ -82,13 +84,13 @@ void Delivery::on_settled(const Outflow& flow, const ReportTo& report_to, const 
     }
     const Lane& lane = *flow.lane;
     const bool is_sender_told = report_to.kind == ReportTo::Kind::sender;
-    ++counters_.failed;
+    counters_.failed += flow.has_messages ? 1 : 0;
     if (is_sender_told && !reports_.knows(report_to.party)) {
         outlet_.refuser().record().log().note(refusal_of(fate.error->code), lane.destination,
                                               lane.source, {},
                                               {fate.error->message, fate.error->cause}, now);
     }
-    if (fate.kind == Fate::Kind::refused && message != nullptr) {
+    if ((fate.kind == Fate::Kind::refused || !flow.has_messages) && message != nullptr) {
         outlet_.refuser().send_error(*message, *fate.error, is_sender_told, now);
     } else if (!is_sender_told && (message == nullptr || message->view.error.empty())) {
         discards_.notify(lane.source, lane.destination, *fate.error, now);
@@ -116,8 +118,10 @@ bool Delivery::absorbs(const Transit& transit, Refusal refusal, std::string_view
     if (!tagged) {
         return false;
     }
-    if (!is_passing(refusal) &&
-        envelope::read_error(transit.view.error).code != envelope::notice::probe) {
+    if (refusal == Refusal::no_route || refusal == Refusal::link_lost) {
+        give_back(transit);
+    } else if (!is_passing(refusal, transit.view) &&
+               envelope::probed_address(transit.view).empty()) {
         const envelope::Receipt bounce{
             .flow = tagged->tag.flow,
             .is_bounce = true,
@@ -131,14 +135,39 @@ bool Delivery::absorbs(const Transit& transit, Refusal refusal, std::string_view
     return true;
 }
 
+void Delivery::give_back(const Transit& transit) {
+    if (transit.is_possible_duplicate() || !envelope::probed_address(transit.view).empty()) {
+        return;
+    }
+    const envelope::FlowTag tag = envelope::read_flow_tag(transit.body)->tag;
+    const Fate fate{tag.number, 1, Fate::Kind::released};
+    auto& [source, bounce] = given_back_[tag.flow];
+    source = transit.view.source;
+    bounce.hops = bounce.fates.empty() ? transit.hops : bounce.hops;
+    if (bounce.fates.empty()) {
+        bounce.fates.push_back(fate);
+    } else if (bounce.hops == transit.hops) {
+        bounce.fates.back().extend(fate);
+    }
+}
+
+void Delivery::send_given_back(base::Instant now) {
+    for (auto& [id, one] : std::exchange(given_back_, {})) {
+        one.second.flow = id;
+        one.second.is_bounce = true;
+        send_notice(one.first, one.second, false, 0, now);
+    }
+}
+
 Delivery::Told Delivery::on_refused(const Transit& message, Refusal refusal,
                                     const envelope::ErrorFields& error, base::Instant now) {
     const ReportTo& to = message.delivery.report_to;
     const envelope::Address service{envelope::split_address(message.view.destination).service,
                                     options_.machine};
-    // A breaker or a rule refuses only this message, unless another machine could take it.
+    // A breaker or a rule refuses only this message, unless it would then be overtaken elsewhere.
     const bool is_final = availability_.has_instance(service) &&
-                          !table_.service(service.service)->is_on_several_machines();
+                          (message.sort != Sort::message ||
+                           !table_.service(service.service)->is_on_several_machines());
     if (to.kind == ReportTo::Kind::flow && !is_final &&
         (refusal == Refusal::no_instance || refusal == Refusal::no_route)) {
         inflows_.refuse_rest(to.party, error, availability_.is_returning(service, now), now);
@@ -155,7 +184,7 @@ Delivery::Told Delivery::on_refused(const Transit& message, Refusal refusal,
            now);
     // A whole backlog can fail at once, and these errors wait for their turn.
     if (to.kind != ReportTo::Kind::sender && message.delivery.was_released &&
-        message.view.id.empty() && message.view.error.empty()) {
+        message.sort == Sort::message && message.view.id.empty() && message.view.error.empty()) {
         discards_.notify(message.view.source, message.view.destination, error, now);
         return Told::everybody;
     }
@@ -260,11 +289,13 @@ void Delivery::on_ended(const Connection& client, bool has_said_goodbye, base::I
 
 // A sender must know that its messages are handled when it hears that their service has ended.
 void Delivery::on_table_changed(base::Instant now) {
+    outflows_.on_table_changed(now);
     lanes_.hurry(now);
     inflows_.receipts().hurry(now);
 }
 
 void Delivery::turn(base::Instant now) {
+    send_given_back(now);
     for (const envelope::Receipt& bounce : std::exchange(own_bounces_, {})) {
         outflows_.on_receipt(bounce, options_.machine, Trust::local, now);
     }
@@ -307,7 +338,11 @@ StoredDelivery Delivery::store(base::Instant now) {
         outflows_.fail_unsent(tag, std::bind_front(&Lanes::has_living_sender, &lanes_), now);
     }
     inflows_.receipts().send_all(now);
-    StoredDelivery stored{outflows_.store(now), {}, reports_.store(now), order_};
+    StoredDelivery stored{
+        outflows_.store(now), {}, reports_.store(now), order_, inflows_.forgotten()};
+    for (auto& [service, used_at] : stored.forgotten) {
+        used_at -= now - base::Instant{};
+    }
     for (const auto& [id, flow] : inflows_.all()) {
         stored.inflows.push_back(flow);
     }
@@ -328,6 +363,9 @@ void Delivery::restore(StoredDelivery stored, std::uint64_t incarnation, base::D
             reports_.restore(client, std::move(reports), reports_expire_at_);
         }
         inflows_.restore(std::move(stored.inflows), incarnation, now);
+        for (const auto& [service, used_at] : stored.forgotten) {
+            inflows_.forgotten()[service] = used_at + (now - age - base::Instant{});
+        }
     }
     // Other programs may get the numbers of the former senders.
     const auto forget_senders = [&](std::vector<StoredLane::Message>& messages) {
@@ -341,7 +379,7 @@ void Delivery::restore(StoredDelivery stored, std::uint64_t incarnation, base::D
             forget_senders(flow.messages);
         }
     }
-    outflows_.restore(stored.lanes, is_recent, now);
+    outflows_.restore(stored.lanes, age, now);
 }
 
 }  // namespace jetway::router

@@ -1,5 +1,5 @@
-// Delivery: settles messages, hairpins and their answers from end to end. A message meets its parts in
-// this order:
+// Delivery: brings each call to its handler at most once, and settles messages, hairpins and their answers
+// from end to end. A message meets its parts in this order:
 //
 //   first router   Lanes           it may wait behind released messages
 //                  Outflows        it gets a number in a flow, and a copy stays
@@ -10,7 +10,7 @@
 //                  SenderReports   its sender hears of that
 //
 // This class joins them, and passes each fate to whoever waits for it. A message to this machine takes
-// the same steps, without a tag and a link.
+// the same steps, without a tag and a link. Requests and events pass Lanes by, and are settled by Inflows.
 #pragma once
 
 #include "router/delivery/inflows.h"
@@ -25,6 +25,8 @@ struct StoredDelivery {
     std::vector<Inflow> inflows{};
     SenderReports::Stored reports{};
     std::uint64_t order = 0;  // 0 if the router knew no flows
+    Inflows::Forgotten forgotten{
+        {"", base::Instant{} - Availability::flow_outage}};  // from the hand-over
 
     std::uint64_t unreceived() const;
 };
@@ -32,19 +34,15 @@ struct StoredDelivery {
 class Delivery final : private Outflows::Listener {
 public:
     // All of these must outlive this object.
-    Delivery(const Options& options, ConnectionTable& connections, const RouteTable& table,
-             const Availability& availability, Counters& counters, Discards& discards,
-             DeliveryOutlet& outlet);
+    Delivery(const Options& options, ConnectionTable& connections, const Destinations& destinations,
+             const Availability& availability, const RequestLog& requests, Counters& counters,
+             Discards& discards, DeliveryOutlet& outlet);
 
     void start(std::uint64_t secret, base::Instant now);
 
-    // True for the envelopes that enter a flow. A request has its timeout, and an event no known receiver.
-    static bool is_message(const envelope::EnvelopeView& view, bool has_report) {
-        const std::string_view to = view.destination;
-        return view.timeout_at == 0 && view.stream.empty() && !to.ends_with('*') &&
-               (has_report || view.id.empty() || view.is_answer() ||
-                (!view.reply_to.empty() && view.reply_to != view.source)) &&
-               !envelope::reserved_name(envelope::split_address(to).service);
+    // True if the last router follows the envelope until its handler ends. A rerun needs that, too.
+    static bool follows_handler(const envelope::EnvelopeView& view, const ServiceEntry& service) {
+        return view.stream.empty() && (view.timeout_at == 0 || service.policy->reruns > 0);
     }
     static bool wants_answer(const envelope::EnvelopeView& view) {
         return !view.is_answer() && !(view.id.empty() && view.reply_to.empty()) &&
@@ -66,6 +64,8 @@ public:
     void settle(const ReportTo& to, envelope::Fate fate, base::Instant now);
     // For Refuser: true if a flow will repair the loss, or has been told of it.
     bool absorbs(const Transit& transit, Refusal refusal, std::string_view why, base::Instant now);
+    // This router drops an envelope with a tag, which it has passed to nobody. Tells its first router.
+    void give_back(const Transit& transit);
     // The same for a message before it enters a flow, or after it has left one. Returns who needs no
     // error envelope.
     enum class Told : std::uint8_t { nobody, sender, everybody };
@@ -84,11 +84,12 @@ public:
     void on_table_changed(base::Instant now);
     void turn(base::Instant now);
     base::Instant next_deadline() const {
-        return std::min({is_stopped_ ? base::never : lanes_.next_deadline(),
-                         is_stopped_ ? base::never : outflows_.next_deadline(),
-                         inflows_.receipts().next_deadline(), inflows_.next_review(),
-                         reports_.next_deadline(), reports_expire_at_,
-                         own_bounces_.empty() ? base::never : base::Instant{}});
+        return std::min(
+            {is_stopped_ ? base::never : lanes_.next_deadline(),
+             is_stopped_ ? base::never : outflows_.next_deadline(),
+             inflows_.receipts().next_deadline(), inflows_.next_review(), reports_.next_deadline(),
+             reports_expire_at_,
+             own_bounces_.empty() && given_back_.empty() ? base::never : base::Instant{}});
     }
     // True if nothing has become due earlier than the last turn has said.
     bool is_idle() const { return next_deadline() >= planned_; }
@@ -98,7 +99,10 @@ public:
 
     // This router stops. The next one goes on with the messages, unless their senders can't wait for it.
     void stop(base::Instant now);
-    void write_reports(base::Instant now) { reports_.write_all(now); }
+    void write_reports(base::Instant now) {
+        send_given_back(now);
+        reports_.write_all(now);
+    }
     StoredDelivery store(base::Instant now);
     void restore(StoredDelivery stored, std::uint64_t incarnation, base::Duration age,
                  base::Instant now);
@@ -116,6 +120,7 @@ private:
     void send_receipt(const Inflow& flow, const envelope::Receipt& receipt, base::Instant now);
     void send_notice(std::string_view source, const envelope::Receipt& receipt, bool is_protected,
                      TerminalId came_from, base::Instant now);
+    void send_given_back(base::Instant now);
     void count_losses(const std::vector<FlowReceivers::Loss>& losses, base::Instant now);
 
     const Options& options_;
@@ -130,6 +135,7 @@ private:
     Inflows inflows_;
     SenderReports reports_{connections_};
     std::vector<envelope::Receipt> own_bounces_;
+    std::map<FlowId, std::pair<std::string, envelope::Receipt>> given_back_;  // with its source
     std::uint64_t order_ = 1;
     base::Instant planned_ = base::never;
     base::Instant reports_expire_at_ = base::never;

@@ -9,6 +9,14 @@ namespace jetway::router {
 
 class Refuser;
 
+// A request or an event has left its flow, and no handler has it.
+struct Release {
+    std::string_view machine;
+    envelope::SharedError why;
+    bool is_final = false;  // that machine has an instance, which a rule or a breaker keeps it from
+    bool is_awaited = false;  // the service will probably be back there
+};
+
 class DeliveryOutlet {
 public:
     virtual ~DeliveryOutlet() = default;
@@ -17,6 +25,7 @@ public:
     virtual Decision choose(Transit& message, const MachineEntry* avoided, base::Instant now) = 0;
     // Carries that decision out.
     virtual void send_as(Transit& message, const Decision& decision, base::Instant now) = 0;
+    virtual void bind_released(Transit& call, const Release& release, base::Instant now) = 0;
     // False while a backlog should not follow the decision, because its queue is long.
     virtual bool has_room(const Transit& message, const Decision& decision) const = 0;
     // Sends an envelope with a flow's tag to the machine of its pin.

@@ -22,6 +22,7 @@ struct Inflow {
     bool is_restored = false;
     bool is_unknown = false;
     bool is_shared = false;
+    bool is_contested = false;  // its first message was asked for again, and may still be under way
     std::vector<std::string> services{};  // by part
     std::vector<Share> shares{};
     std::map<std::uint64_t, envelope::Fate> history{};  // that the first router may not have heard
@@ -33,7 +34,9 @@ struct Inflow {
     bool is_deciding = false;                  // nothing has become of the latest message yet
     bool owes_history = false;
     bool owes_receipt = false;
+    base::Instant began_at{};
     base::Instant used_at{};
+    base::Instant blind_until = base::Instant::min();  // an earlier use of its id may be forgotten
     terminal::TerminalId came_from = 0;  // the link of its latest envelope
 
     Share* share_of(std::uint64_t client, std::uint32_t part) {

@@ -8,9 +8,12 @@ using envelope::Fate;
 
 namespace {
 
-// Longer than a first router waits for any receipt, and than a copy can wait on a suspect link.
-constexpr base::Duration inflow_lifetime = std::chrono::minutes(2);
-constexpr base::Duration crowded_inflow_lifetime = std::chrono::seconds(2);
+// A flow is kept for so much longer than its first router waits for this machine.
+constexpr base::Duration inflow_margin = std::chrono::minutes(1);
+// A relay that was paused can still bring the original.
+constexpr base::Duration contested_inflow_lifetime = std::chrono::hours(25);
+constexpr base::Duration crowded_inflow_lifetime = std::chrono::seconds(30);  // Outflows is sooner
+constexpr std::size_t forgotten_services_max = 1'024;
 constexpr base::Duration inflow_sweep_interval = std::chrono::seconds(30);
 constexpr std::size_t inflows_max = 131'072;
 constexpr std::size_t flow_parts_max = 256;
@@ -47,13 +50,13 @@ bool Inflows::is_for_this_router(envelope::FlowId id) const {
 
 Inflow* Inflows::add(envelope::FlowId id, base::Instant now) {
     if (flows_.size() >= inflows_max / 4 && now - std::chrono::seconds(1) >= swept_at_) {
-        forget_unused(crowded_inflow_lifetime, now);
+        forget_unused(now);
     }
     if (flows_.size() >= inflows_max) {
         return nullptr;
     }
     review_at_ = std::min(review_at_, now + inflow_sweep_interval);
-    return &(flows_[id] = {.id = id, .used_at = now});
+    return &(flows_[id] = {.id = id, .began_at = now, .used_at = now});
 }
 
 // A machine gets half of the room that the others have left.
@@ -88,6 +91,11 @@ Inflow* Inflows::flow_of(const envelope::FlowTag& tag, std::string_view source,
         flow->source = source;
         flow->destination = destination.substr(0, envelope::max_address);
         flow->is_protected = is_protected;
+        for (const std::string_view name : {envelope::split_address(destination).service, {}}) {
+            if (const auto last = forgotten_.find(name); last != forgotten_.end()) {
+                flow->blind_until = std::max(flow->blind_until, last->second);
+            }
+        }
     }
     if (is_new && !is_for_this_router(tag.flow)) {
         flow->next = 0;
@@ -120,42 +128,58 @@ Inflow& Inflows::local_flow(envelope::FlowId id, std::string_view source, base::
     return flows_[id] = {.id = id, .source = std::string(source), .is_local = true, .used_at = now};
 }
 
-void Inflows::forget_unused(base::Duration unused_for, base::Instant now) {
+void Inflows::forget_unused(base::Instant now) {
     swept_at_ = now;
-    latest_ = nullptr;
-    std::erase_if(flows_, [&](const auto& one) {
-        const Inflow& flow = one.second;
-        if (now - flow.used_at < unused_for || flow.owes_receipt || flow.next == 0 ||
-            flow.is_local || (unused_for < inflow_lifetime && has_open_messages(flow))) {
-            return false;
+    const bool is_crowded = flows_.size() >= inflows_max / 4;
+    for (auto next = flows_.begin(); next != flows_.end();) {
+        const Inflow& flow = next++->second;
+        const base::Duration unused_for = now - flow.used_at;
+        if (unused_for < crowded_inflow_lifetime || flow.owes_receipt || flow.next == 0 ||
+            flow.is_local) {
+            continue;
         }
-        receivers_.forget(flow);
-        if (const auto count = counts_.find(machine_of_source(flow.source));
-            count != counts_.end() && --count->second == 0) {
-            counts_.erase(count);
+        const base::Duration lifetime =
+            flow.is_contested && !is_crowded ? contested_inflow_lifetime
+            : is_crowded && !flow.is_contested && !has_open_messages(flow)
+                ? crowded_inflow_lifetime
+                : availability_.flow_outage_of(flow.destination) + inflow_margin;
+        if (unused_for >= lifetime) {
+            const std::string service(forgotten_.size() < forgotten_services_max
+                                          ? envelope::split_address(flow.destination).service
+                                          : "");
+            base::Instant& last = forgotten_.try_emplace(service, flow.used_at).first->second;
+            last = std::max(last, flow.used_at);
+            forget(flow.id);
         }
-        return true;
-    });
+    }
 }
 
 void Inflows::forget(envelope::FlowId id) {
     if (const Inflow* flow = find(id)) {
         receivers_.forget(*flow);
+        if (const auto count = counts_.find(machine_of_source(flow->source));
+            !flow->is_local && count != counts_.end() && --count->second == 0) {
+            counts_.erase(count);
+        }
         latest_ = nullptr;
+        unrestored_.erase(id);
         flows_.erase(id);
     }
 }
 
 // --- Messages
 
-bool Inflows::admit(Inflow& flow, const envelope::FlowTag& tag, base::Instant now) {
+bool Inflows::admit(Inflow& flow, const envelope::FlowTag& tag, bool is_copy, base::Instant now) {
     flow.used_at = now;
     receipts_.owe(flow, now + ReceiptSender::delay);
-    if (flow.closed == nullptr && tag.number > flow.next && flow.last_round != tag.round) {
+    const bool is_unsure =
+        is_copy && flow.next == 1 && flow.last_round.value_or(tag.round) == tag.round;
+    if (flow.closed == nullptr && (tag.number > flow.next || is_unsure) &&
+        flow.last_round != tag.round) {
         receipts_.note_gap(flow, tag.round, now);
     }
     const bool is_next = flow.closed == nullptr && tag.number == flow.next && flow.next != 0 &&
-                         flow.next < UINT32_MAX - 1;
+                         !is_unsure && flow.next < UINT32_MAX - 1;
 #ifdef JETWAY_WITHOUT_NUMBERS  // a test build with this bug: the simulator must find it
     if (flow.closed == nullptr && tag.number + 1 == flow.next) {
         return flow.is_deciding = true;
@@ -169,6 +193,9 @@ bool Inflows::admit(Inflow& flow, const envelope::FlowTag& tag, base::Instant no
 // A probe with the number 0 may have overtaken messages, so it shows no gap.
 void Inflows::on_probe(Inflow& flow, const envelope::FlowTag& tag, const envelope::Probe& probe,
                        base::Instant now) {
+    if (probe.is_last) {
+        return flow.is_contested ? void() : forget(flow.id);
+    }
     while (!flow.history.empty() && flow.history.begin()->second.end() <= probe.settled + 1U) {
         flow.history.erase(flow.history.begin());
     }
@@ -245,6 +272,19 @@ std::uint8_t Inflows::on_delivering(Inflow& flow, Connection& client, const std:
         &share->open.emplace_hint(share->open.end(), number, Share::Run{1, ++runs_, wants_answer})
              ->second;
     return envelope::flag::settles;
+}
+
+void Inflows::on_passing(Inflow& flow, base::Instant now) {
+    flow.is_deciding = false;
+    if (!flow.shares.empty() && !flow.is_shared) {
+        mark_shared(flow, now);
+    }
+    if (!flow.news.empty() && flow.news.back().kind == Fate::Kind::handled &&
+        flow.news.back().end() == flow.next - 1) {
+        ++flow.news.back().count;
+    } else {
+        receipts_.record(flow, {.first = flow.next - 1}, now);
+    }
 }
 
 void Inflows::settle(envelope::FlowId id, const Fate& fate, base::Instant now) {
@@ -334,7 +374,7 @@ void Inflows::on_progress(const Connection& client, const envelope::Progress& pr
 
 std::vector<FlowReceivers::Loss> Inflows::review(base::Instant now) {
     if (now - inflow_sweep_interval >= swept_at_) {
-        forget_unused(inflow_lifetime, now);
+        forget_unused(now);
     }
     review_at_ = flows_.empty() ? base::never : swept_at_ + inflow_sweep_interval;
     std::vector<FlowReceivers::Loss> losses = receivers_.review(now);
@@ -374,7 +414,8 @@ void Inflows::restore(std::vector<Inflow> flows, std::uint64_t incarnation, base
         if (!flow.is_local && !flow.source.empty()) {
             count_source(flow.source);
         }
-        flow.used_at = review_at_ = now;
+        flow.began_at = flow.used_at = review_at_ = now;
+        flow.blind_until = flow.next == 1 ? now - Availability::flow_outage : flow.blind_until;
         const envelope::FlowId id = flow.id;
         flows_[id] = std::move(flow);
     }

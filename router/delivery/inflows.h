@@ -1,7 +1,9 @@
 // Inflows: the flows that end at this machine. It lets only the next message of each one pass, and
 // notes which program has got it (docs/protocol.md, "Flows").
 //
-// Promises: no number is delivered twice.
+// Promises: no number is delivered twice, also after its flow is forgotten. Only the first message can
+// begin a flow anew. If that is a router's copy, its first router is asked, and learns from the receipt
+// how far back this router remembers.
 // Left to others: Forwarder chooses the instance, and writes the message to it. FlowReceivers decides
 // what has become of the message, and ReceiptSender tells the first router.
 #pragma once
@@ -15,7 +17,7 @@
 #include "router/connections/connection.h"
 #include "router/connections/options.h"
 #include "router/delivery/flow_receivers.h"
-#include "router/table/route_table.h"
+#include "router/table/availability.h"
 
 namespace jetway::router {
 
@@ -23,10 +25,11 @@ class Inflows {
 public:
     // All of these must outlive this object.
     Inflows(const Options& options, ConnectionTable& connections, const RouteTable& table,
-            ReceiptSender::Send send)
+            const Availability& availability, ReceiptSender::Send send)
         : options_(options),
           connections_(connections),
           table_(table),
+          availability_(availability),
           receipts_(
               options, flows_, [this](const Inflow& flow) { return receivers_.is_in_doubt(flow); },
               std::move(send)) {}
@@ -39,7 +42,7 @@ public:
     Inflow& local_flow(envelope::FlowId id, std::string_view source, base::Instant now);
     void forget(envelope::FlowId id);
     // Returns true if the message is the next one. on_delivering() or settle() must follow then.
-    bool admit(Inflow& flow, const envelope::FlowTag& tag, base::Instant now);
+    bool admit(Inflow& flow, const envelope::FlowTag& tag, bool is_copy, base::Instant now);
     void on_probe(Inflow& flow, const envelope::FlowTag& tag, const envelope::Probe& probe,
                   base::Instant now);
 
@@ -53,6 +56,8 @@ public:
         client.forwarding.flows.latest_number = flow.next++;
         ++latest_run_->count;
     }
+    // The same for a request, whose program doesn't report on it.
+    void on_passing(Inflow& flow, base::Instant now);
     // For a message that no program has.
     void settle(envelope::FlowId id, const envelope::Fate& fate, base::Instant now);
     // No instance can take the latest message.
@@ -76,6 +81,9 @@ public:
     void on_started(base::Instant now) { started_at_ = now; }
     // Takes over the flows of the router with this incarnation.
     void restore(std::vector<Inflow> flows, std::uint64_t incarnation, base::Instant now);
+    // For each service, the last use of a flow that is forgotten. The empty name stands for all.
+    using Forgotten = std::map<std::string, base::Instant, std::less<>>;
+    Forgotten& forgotten() { return forgotten_; }
 
 private:
     bool is_for_this_router(envelope::FlowId id) const;
@@ -84,11 +92,12 @@ private:
     void mark_shared(Inflow& flow, base::Instant now);
     void restore_from(const Connection& client, const envelope::Progress::Flow& report,
                       base::Instant now);
-    void forget_unused(base::Duration unused_for, base::Instant now);
+    void forget_unused(base::Instant now);
 
     const Options& options_;
     ConnectionTable& connections_;
     const RouteTable& table_;
+    const Availability& availability_;
     InflowMap flows_;
     ReceiptSender receipts_;
     FlowReceivers receivers_{options_, flows_, receipts_};
@@ -96,6 +105,7 @@ private:
     Share::Run* latest_run_ = nullptr;  // of the latest call of on_delivering()
     std::map<std::string, std::size_t, std::less<>> counts_;  // of flows, by machine
     std::set<envelope::FlowId> unrestored_;
+    Forgotten forgotten_;
     std::optional<std::uint16_t> predecessor_;
     std::uint64_t runs_ = 0;
     base::Instant started_at_{};

@@ -21,9 +21,7 @@ std::size_t cost_of_parked(const ParkedMessage& parked) {
 
 ParkedMessage parked_from(const Transit& message, std::shared_ptr<base::Bytes> body) {
     const base::ByteView view = *body;
-    return {.message = {message.delivery.order, message.delivery.report_to,
-                        static_cast<std::uint8_t>(message.flags & ~envelope::flag::reroutable),
-                        message.hops},
+    return {.message = kept_of(message, message.arrived),
             .owner = std::move(body),
             .body = view,
             .from = message.from,
@@ -60,9 +58,19 @@ Transit transit_of(const ParkedMessage& parked) {
     transit.arrived = parked.since;
     transit.is_protected = parked.is_protected;
     transit.flow.has_had_room = true;
-    transit.delivery = {parked.message.order, parked.message.report_to, parked.was_released};
+    transit.delivery = {parked.message.order, parked.message.report_to, parked.was_released,
+                        parked.message.reruns, parked.message.releases};
     transit.parse();
+    transit.sort = parked.message.order != 0                 ? Sort::message
+                   : transit.view.destination.ends_with('*') ? Sort::event
+                                                             : Sort::request;
     return transit;
+}
+
+KeptMessage kept_of(const Transit& transit, base::Instant now) {
+    const DeliveryMark& mark = transit.delivery;
+    return {mark.order, mark.report_to, transit.flags, transit.hops, mark.reruns, mark.releases,
+            now};
 }
 
 Lane* Lanes::look_up(std::string_view source, std::string_view destination) {
@@ -80,7 +88,7 @@ Lane& Lanes::find_or_add(std::string_view source, std::string_view destination) 
 }
 
 void Lanes::erase_if_unused(Lane& lane) {
-    if (lane.flows.empty() && !is_stopped(lane)) {
+    if (lane.flows.empty() && lane.calls.empty() && !is_stopped(lane)) {
         latest_ = nullptr;
         lanes_.erase(lanes_.find({lane.source, lane.destination}));
     }
@@ -88,8 +96,12 @@ void Lanes::erase_if_unused(Lane& lane) {
 
 bool Lanes::is_catching_up(std::string_view source, std::string_view destination) {
     const Lane* lane = find(source, destination);
-    return lane != nullptr && is_stopped(*lane) &&
-           std::ranges::none_of(lane->flows, &Outflow::is_in_doubt);
+    const auto is_uncertain = [this](const Outflow* flow) {
+        const MachineEntry* machine = table_.machine(flow->machine);
+        return flow->is_in_doubt ||
+               (flow->blocks() && (machine == nullptr || !machine->is_sound()));
+    };
+    return lane != nullptr && is_stopped(*lane) && std::ranges::none_of(lane->flows, is_uncertain);
 }
 
 bool Lanes::has_living_sender(std::string_view source, const KeptMessage& message) const {

@@ -19,6 +19,7 @@ namespace jetway::router {
 
 // The message, as if it had just come from its sender. It is valid as long as `parked`.
 Transit transit_of(const ParkedMessage& parked);
+KeptMessage kept_of(const Transit& transit, base::Instant now);
 
 class Lanes {
 public:

@@ -1,4 +1,5 @@
-// Outflow: the messages of one sender to one destination at one machine, as their first router sees them.
+// Outflow: the messages, the requests or the events of one sender to one destination at one machine,
+// as their first router sees them.
 // Lane: all flows of that sender and destination, and the messages that wait for one of them.
 #pragma once
 
@@ -19,13 +20,16 @@ struct Outflow {
     Lane* lane = nullptr;
     std::string machine{};
     std::uint64_t incarnation = 0;  // of the router that knows the flow
+    bool has_messages = true;       // requests and events never wait in their lane
     bool is_local = false;
     bool is_protected = false;
     bool had_instance = false;  // so its messages wait for a successor
     bool is_closed = false;     // it takes no more messages, and repeats none
+    bool is_cut = false;        // it takes no more, but still repeats those that it has
     bool is_in_doubt = false;  // it may still release messages that are older than the waiting ones
     SentMessages sent{};
     FlowNumber received = 0;
+    FlowNumber copied_to = 0;  // this router has sent no later message twice
     std::uint8_t round = 0;
 
     FlowNumber resend_from = 0;  // 0 unless it repeats its messages
@@ -36,14 +40,15 @@ struct Outflow {
 
     base::Instant used_at{};
     base::Instant heard_at{};
-    base::Instant sound_at{};      // when its route was last seen to be sound
-    base::Instant reachable_at{};  // the same for any route
+    base::Instant sound_at{};  // when its route was last seen to be sound
 
     bool has_unreceived() const {
         return !is_closed && sent.first_from(received + 1) < sent.next();
     }
     // While this is true, no newer message of its lane may go to its machine.
-    bool blocks() const { return resend_from != 0 || (is_in_doubt && !sent.empty()); }
+    bool blocks() const {
+        return resend_from != 0 || (is_in_doubt && !sent.empty()) || (is_cut && has_unreceived());
+    }
 };
 
 // A message that waits in its lane.
@@ -61,6 +66,7 @@ struct Lane {
     std::string source;
     std::string destination;
     std::vector<Outflow*> flows{};
+    std::vector<Outflow*> calls{};       // the flows of requests or events
     std::deque<ParkedMessage> parked{};  // by their order
     std::size_t parked_bytes = 0;
     QueueHold hold{};
@@ -72,6 +78,12 @@ struct Lane {
     envelope::SharedError why_closed{};
     base::Instant retry_at{};
     unsigned closes = 0;  // since a message was last received
+
+    void on_closed(const std::string& machine, envelope::SharedError why, base::Instant now) {
+        closed_by = machine;
+        why_closed = std::move(why);
+        retry_at = now + std::chrono::milliseconds(100) * (1U << std::min(closes++, 4U));
+    }
 };
 
 }  // namespace jetway::router

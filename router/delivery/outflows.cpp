@@ -5,6 +5,7 @@
 #include "envelope/digest.h"
 #include "envelope/notice.h"
 #include "envelope/packer.h"
+#include "router/connections/client_sessions.h"
 #include "router/forwarding/refuser.h"
 
 namespace jetway::router {
@@ -19,44 +20,82 @@ constexpr base::Duration quick_sweep_interval = std::chrono::seconds(1);
 // A probe can wait behind a large message for minutes. So after this silence, another one overtakes it.
 constexpr base::Duration outflow_ping_delay = std::chrono::seconds(5);
 constexpr base::Duration outflow_failover_delay = std::chrono::seconds(2);
-constexpr base::Duration first_retry_delay = std::chrono::milliseconds(100);
-constexpr unsigned retry_doublings_max = 4;
+constexpr base::Duration outage_margin = std::chrono::seconds(15);
 constexpr base::Duration resend_slice_interval = std::chrono::milliseconds(5);
 constexpr std::size_t resend_slice_bytes = std::size_t{256} << 10U;
 constexpr unsigned vain_resends_max = 3;
 constexpr std::size_t outflows_max = 131'072;
 constexpr FlowNumber flow_length_max = FlowNumber{1} << 31U;
-// A capability overtakes no envelope of its sender, and no program has this one.
-constexpr std::string_view probe_destination = "?jetway-probe";
+// Beyond this number, the last routers are told which flows they may forget.
+constexpr std::size_t quiet_outflows_max = 1'024;
+constexpr std::string_view probe_destination = "?jetway-probe";  // no program has this capability
+
+ParkedMessage parked_of(const Outflow& flow, const SentMessages::Copy& copy) {
+    return {copy.message, copy.owner, copy.body, 0, copy.message.since, true, flow.is_protected};
+}
+
+// Gives a request its own copy, with the time that is left.
+void shorten_timeout(ParkedMessage& call, base::Instant now) {
+    if (call.message.order == 0) {
+        call.owner = std::make_shared<base::Bytes>(call.body.begin(), call.body.end());
+        call.body = *call.owner;
+        envelope::EnvelopeView view;
+        envelope::read_envelope(call.body, view);
+        envelope::shorten_timeout(*call.owner, view, now - call.message.since);
+    }
+}
+
+// Its handler may have begun it, and then nobody has heard of it.
+bool is_doubtful(const Fate& fate) {
+    return fate.kind == Fate::Kind::doubted ||
+           (fate.kind == Fate::Kind::failed && fate.error->code == "link-lost" &&
+            !fate.error->has_begun && fate.error->cause != base::cause::answer_lost);
+}
+
+Fate doubt(std::uint64_t first, std::uint64_t end, std::string why, const std::string& at) {
+    return {first, end - first, Fate::Kind::failed,
+            envelope::shared_error({"link-lost", std::move(why), at, {}})};
+}
+
+bool is_whole(const StoredLane::Message& one) {
+    envelope::EnvelopeView view;
+    return one.body != nullptr && envelope::read_envelope(*one.body, view) == nullptr;
+}
 
 }  // namespace
 
 // --- New messages
 
-// A busy flow goes on with the next router of its machine, which restores or closes it.
+// A busy flow goes on with a router that has taken it over. on_table_changed() cuts it otherwise.
 Outflow* Outflows::current(std::string_view source, std::string_view destination,
-                           const MachineEntry& machine, bool is_protected) {
+                           const MachineEntry& machine, bool is_protected, bool is_message) {
     Lane* lane = lanes_.find(source, destination);
     if (lane == nullptr || bytes_ > bytes_max()) {
         return nullptr;
     }
-    for (Outflow* flow : lane->flows) {
-        if (!flow->is_closed && base::is_same_text(flow->machine, machine.name) &&
+    for (Outflow* flow : is_message ? lane->flows : lane->calls) {
+        if (!flow->is_closed && !flow->is_cut && base::is_same_text(flow->machine, machine.name) &&
             (flow->is_protected == is_protected || flow->is_local) &&
-            (flow->sent.empty()
-                 ? flow->incarnation == machine.incarnation() && flow->sent.next() < flow_length_max
-                 : flow->sent.next() < UINT32_MAX - 2)) {
+            (flow->sent.empty() ? flow->incarnation == machine.incarnation() &&
+                                      flow->received + 1 == flow->sent.next() &&
+                                      flow->sent.next() < flow_length_max
+                                : flow->sent.next() < UINT32_MAX - 2)) {
             return flow;
         }
     }
     return nullptr;
 }
 
-Outflow& Outflows::add(Lane& lane, FlowId id, const std::string& machine, base::Instant now) {
+Outflow& Outflows::add(Lane& lane, FlowId id, const std::string& machine, bool has_messages,
+                       base::Instant now) {
     Outflow& flow = flows_[id];
-    flow = {.id = id, .lane = &lane, .machine = machine, .is_local = machine == options_.machine};
+    flow = {.id = id,
+            .lane = &lane,
+            .machine = machine,
+            .has_messages = has_messages,
+            .is_local = machine == options_.machine};
     flow.used_at = now;
-    lane.flows.push_back(&flow);
+    (has_messages ? lane.flows : lane.calls).push_back(&flow);
     due_ = std::min(due_, now + outflow_idle_time);
     return flow;
 }
@@ -71,9 +110,11 @@ Outflow* Outflows::open(const Transit& message, const MachineEntry& machine, bas
         Outflow& flow = flows_.at(*id);
         drop_data(flow, flow.sent.next() - 1);
     }
-    if (Outflow* flow = current(view.source, view.destination, machine, message.is_protected)) {
+    const bool is_message = message.sort == Sort::message;
+    if (Outflow* flow =
+            current(view.source, view.destination, machine, message.is_protected, is_message)) {
         // With nothing under way, a message to a departed service is a new call.
-        if (!flow->sent.empty() || !flow->had_instance ||
+        if (!flow->sent.empty() || !flow->had_instance || !is_message ||
             !availability_.has_departed(envelope::split_address(view.destination).service)) {
             return flow;
         }
@@ -91,12 +132,13 @@ Outflow* Outflows::open(const Transit& message, const MachineEntry& machine, bas
             envelope::first_of_sha256(seed) << 16U |
             static_cast<std::uint16_t>(machine.self ? options_.incarnation : machine.incarnation());
     } while (flows_.contains(id));
-    Outflow& flow = add(lanes_.find_or_add(view.source, view.destination), id, machine.name, now);
+    Outflow& flow =
+        add(lanes_.find_or_add(view.source, view.destination), id, machine.name, is_message, now);
     flow.incarnation = machine.incarnation();
     flow.is_protected = message.is_protected;
     const ServiceEntry* service = table_.service(envelope::split_address(view.destination).service);
     flow.had_instance =
-        message.reroutable() ||
+        envelope::split_address(view.destination).machine.empty() ||
         (service != nullptr && std::ranges::any_of(service->offers, [&](const Offer& offer) {
              return offer.up() && &table_.machine_at(offer.machine) == &machine;
          }));
@@ -104,7 +146,7 @@ Outflow* Outflows::open(const Transit& message, const MachineEntry& machine, bas
 }
 
 void Outflows::begin_keeping(Outflow& flow, base::Instant now) {
-    flow.heard_at = flow.sound_at = flow.reachable_at = flow.used_at = now;
+    flow.heard_at = flow.sound_at = flow.used_at = now;
     flow.probes.on_first_message(now);
     busy_.insert(flow.id);
     due_ = std::min(due_, now + outflow_review_interval);
@@ -164,7 +206,7 @@ void Outflows::settle(Outflow& flow, const Fate& fate, base::Instant now) {
     flow.sent.settle(fate.first, fate.end(), [&](const SentMessages::Copy& copy) {
         const ReportTo& to = copy.message.report_to;
         if (fate.kind != Fate::Kind::handled) {
-            taken.push_back({copy.message, copy.owner, copy.body, 0, now, true, flow.is_protected});
+            taken.push_back(parked_of(flow, copy));
         } else if (run.count > 0 && to.kind == report_to.kind && to.party == report_to.party &&
                    to.number == report_to.number + run.count) {
             ++run.count;
@@ -180,54 +222,108 @@ void Outflows::settle(Outflow& flow, const Fate& fate, base::Instant now) {
     if (taken.empty()) {
         return;
     }
-    const bool is_release = !fate.has_error();
-    Fate one{.kind = is_release ? Fate::Kind::failed : fate.kind, .error = fate.error};
-    if (is_release) {
+    const bool is_release = fate.kind == Fate::Kind::released;
+    Fate one{.kind = fate.has_error() ? fate.kind : Fate::Kind::failed, .error = fate.error};
+    if (!fate.has_error()) {
         one.error = envelope::shared_error(
-            {.code = fate.kind == Fate::Kind::released ? "no-instance" : "link-lost",
-             .message = "its instance has ended, and its copy had no room here (limits.held)",
-             .at = options_.machine,
+            {.code = is_release ? "no-instance" : "link-lost",
+             .message = is_release
+                            ? "its instance has ended, and its copy had no room here (limits.held)"
+                            : "its service has ended, and may have begun it",
+             .at = is_release ? options_.machine : flow.machine,
              .destination = {},
-             .is_not_run = fate.kind == Fate::Kind::released});
+             .is_not_run = is_release});
     }
+    // Another machine may have an instance that takes the request.
+    const bool is_turned_down = !flow.has_messages && fate.kind == Fate::Kind::refused &&
+                                one.error->is_not_run && one.error->code == "no-instance";
     for (ParkedMessage& parked : taken) {
-        parked.message.flags |=
-            fate.kind == Fate::Kind::doubted ? envelope::flag::possible_duplicate : std::uint8_t{0};
-        if (is_release && parked.owner != nullptr) {
+        parked.since = now;
+        if (is_over(parked, now)) {
+            listener_.on_settled(flow, parked.message.report_to, {}, nullptr, now);
+            continue;
+        }
+        const std::optional<Transit> message =
+            parked.owner != nullptr ? std::optional(transit_of(parked)) : std::nullopt;
+        if (message && is_doubtful(fate) && parked.message.reruns < reruns_of(*message)) {
+            ++parked.message.reruns;
+            parked.message.flags |= envelope::flag::possible_duplicate;
+            released_.push_back(std::move(parked));
+            continue;
+        }
+        if (message && (is_release || is_turned_down)) {
             released_.push_back(std::move(parked));
             continue;
         }
         Fate own = one;
-        if ((parked.message.flags & envelope::flag::possible_duplicate) != 0) {
+        if (parked.message.reruns > 0 ||
+            (parked.message.flags & envelope::flag::possible_duplicate) != 0) {
             envelope::ErrorFields error = *one.error;
             Refuser::admit_copy(error);
-            error.is_not_run = false;
             own.error = envelope::shared_error(std::move(error));
         }
-        const std::optional<Transit> message =
-            parked.owner != nullptr ? std::optional(transit_of(parked)) : std::nullopt;
         listener_.on_settled(flow, parked.message.report_to, own, message ? &*message : nullptr,
                              now);
     }
+    if (is_turned_down) {
+        put_back_released(flow, {flow.machine, fate.error, true}, now);
+    }
 }
 
-// Returns false if nothing was released.
-bool Outflows::put_back_released(const Outflow& flow, base::Instant now) {
-    if (released_.empty()) {
+// True for a request whose caller has its answer, has cancelled it, or waits no longer.
+bool Outflows::is_over(const ParkedMessage& call, base::Instant now) const {
+    envelope::EnvelopeView view;
+    if (call.message.order != 0 || envelope::read_envelope(call.body, view) != nullptr) {
         return false;
     }
-    counters_.released += released_.size();
-    lanes_.put_back(*flow.lane, std::exchange(released_, {}), now);
-    return true;
+    return (view.timeout_at != 0 &&
+            now >= call.message.since + std::chrono::milliseconds(view.timeout_ms)) ||
+           (!view.id.empty() && requests_.has_ended(view.answer_to(), view.id));
 }
 
+std::uint32_t Outflows::reruns_of(const Transit& message) const {
+#ifdef JETWAY_WITHOUT_ONCE  // a test build with this bug: the simulator must find it
+    return 1;
+#endif
+    if (message.sort == Sort::event || !message.view.stream.empty()) {
+        return 0;
+    }
+    const Destination to = destinations_.resolve(message.view.destination, &message.view);
+    return availability_.reruns_of(to.service != nullptr ? to.service->name : to.address.service);
+}
+
+// Returns false unless messages go back to their lane.
+bool Outflows::put_back_released(const Outflow& flow, const Release& release, base::Instant now) {
+    std::vector<ParkedMessage> all = std::exchange(released_, {});
+    if (flow.has_messages && !all.empty()) {
+        counters_.released += all.size();
+        lanes_.put_back(*flow.lane, std::move(all), now);
+        return true;
+    }
+    for (ParkedMessage& parked : all) {
+        ++counters_.returned;
+        shorten_timeout(parked, now);
+        Transit call = transit_of(parked);
+        outlet_.bind_released(call, release, now);
+    }
+    return false;
+}
+
+// Nobody knows what has become of these.
 void Outflows::fail(Outflow& flow, std::uint64_t first, std::uint64_t end, std::string why,
                     base::Instant now) {
     if (first < end) {
-        settle(flow,
-               {first, end - first, Fate::Kind::failed,
-                envelope::shared_error({"link-lost", std::move(why), options_.machine, {}})},
-               now);
+        settle(flow, doubt(first, end, std::move(why), options_.machine), now);
+    }
+    if (put_back_released(flow, {flow.machine, {}}, now)) {
+        flow.lane->patient_until = now + Availability::worker_timeout;
+    }
+}
+
+void Outflows::cut(Outflow& flow, base::Instant now) {
+    flow.is_cut = true;
+    if (flow.has_messages && flow.blocks()) {
+        lanes_.stop(*flow.lane, now);
     }
 }
 
@@ -242,11 +338,15 @@ void Outflows::close(Outflow& flow, const envelope::Receipt& receipt, base::Inst
     }
     const bool has_releases = !released_.empty();
     settle(flow, {flow.received + 1U, UINT32_MAX, Fate::Kind::released}, now);
+    if (!flow.has_messages) {
+        put_back_released(flow, {flow.machine, receipt.closed, false, receipt.is_awaited}, now);
+        return;
+    }
     if (flow.is_in_doubt && !had_doubt) {
         lanes_.stop(lane, now);
     }
     lanes_.hurry(now);
-    if (!put_back_released(flow, now) && !(had_doubt && !flow.is_in_doubt)) {
+    if (!put_back_released(flow, {}, now) && !(had_doubt && !flow.is_in_doubt)) {
         return;
     }
     // A flow that has delivered nothing doesn't prolong the wait.
@@ -255,33 +355,72 @@ void Outflows::close(Outflow& flow, const envelope::Receipt& receipt, base::Inst
     } else if (flow.had_instance || receipt.is_awaited) {
         lane.patient_until = std::min(lane.patient_until, now + Availability::restart_timeout);
     }
-    lane.closed_by = flow.machine;
-    if (has_releases || !was_closed) {
-        lane.why_closed = has_releases
-                              ? envelope::shared_error(
-                                    {"no-instance", "its instance has ended", flow.machine, {}})
-                              : receipt.closed;
-    }
-    lane.retry_at = now + first_retry_delay * (1U << std::min(lane.closes++, retry_doublings_max));
+    lane.on_closed(flow.machine,
+                   has_releases ? envelope::shared_error(
+                                      {"no-instance", "its instance has ended", flow.machine, {}})
+                   : was_closed ? lane.why_closed
+                                : receipt.closed,
+                   now);
 }
 
 // Nobody can say how far the flow has got.
-void Outflows::abandon(Outflow& flow, bool fails_received, const std::string& why,
-                       base::Instant now) {
-    Lane& lane = *flow.lane;
-    const bool had_unreceived = flow.has_unreceived();
+void Outflows::abandon(Outflow& flow, const std::string& why, base::Instant now) {
     flow.is_closed = true;
     flow.resend_from = 0;
-    if (fails_received) {
-        fail(flow, 1, flow.received + 1U, why + ". It had arrived there, and may have run", now);
-    }
-    settle(flow, {flow.received + 1U, UINT32_MAX, Fate::Kind::doubted}, now);
-    put_back_released(flow, now);
+    fail(flow, 1, flow.received + 1U, why + ". It had arrived there, and may have run", now);
+    fail(flow, flow.received + 1U, UINT32_MAX, why + ". It may have arrived", now);
     lanes_.hurry(now);
-    if (had_unreceived) {
-        lane.why_closed = envelope::shared_error(
-            {"link-lost", why + ". It may have arrived", options_.machine, {}});
+}
+
+// A router has dropped a message that it had passed to nobody. If that router is this one or the next,
+// and this one has made no copy, then none exists. No later message of the flow can pass the gap.
+void Outflows::on_bounce(Outflow& flow, const envelope::Receipt& bounce, base::Instant now) {
+    for (const Fate& fate : bounce.fates) {
+        if (fate.kind == Fate::Kind::refused && fate.first > flow.received && fate.count == 1) {
+            settle(flow, {fate.first, 1, fate.kind, envelope::shared_error([&] {
+                              envelope::ErrorFields error = *fate.error;
+                              error.is_not_run = false;
+                              if (fate.first <= flow.copied_to) {
+                                  Refuser::admit_copy(error);
+                              }
+                              return error;
+                          }())},
+                   now);
+        }
+        const FlowNumber first =
+            flow.sent.first_from(static_cast<FlowNumber>(std::clamp<std::uint64_t>(
+                fate.first, std::max(flow.copied_to, flow.received) + 1U, UINT32_MAX)));
+        if (fate.kind != Fate::Kind::released || flow.is_closed ||
+            first >= std::min<std::uint64_t>(fate.end(), flow.sent.next()) ||
+            bounce.hops + 1 < flow.sent.at(first).message.hops) {
+            continue;
+        }
+        const envelope::SharedError why = envelope::shared_error(
+            {"no-route", "the machine can't be reached", options_.machine, {}});
+        settle(flow, {first, UINT32_MAX, Fate::Kind::released}, now);
+        cut(flow, now);
+        if (Lane& lane = *flow.lane; put_back_released(flow, {flow.machine, why}, now)) {
+            lane.patient_until = std::min(lane.patient_until, now + Availability::restart_timeout);
+            lane.on_closed(flow.machine, why, now);
+        }
     }
+}
+
+// A router that knows nothing of a flow may never have seen it, or may have forgotten it.
+bool Outflows::is_forgotten(const Outflow& flow, const envelope::Receipt& receipt,
+                            base::Instant now) const {
+    const bool has_gap = receipt.gap == flow.round && !flow.is_closed;
+    if (receipt.received < flow.received && !receipt.is_restored &&
+        (has_gap || receipt.closed != nullptr)) {
+        return true;
+    }
+    if (receipt.received > 0 || flow.sent.empty() || flow.is_local) {
+        return false;
+    }
+    const base::Duration age = now - flow.sent.at(flow.sent.first_from(1)).message.since;
+    return receipt.memory_ms
+               ? std::cmp_greater_equal(age / std::chrono::milliseconds(1), *receipt.memory_ms)
+               : has_gap && age >= Availability::flow_outage;
 }
 
 void Outflows::on_receipt(const envelope::Receipt& receipt, std::string_view machine, Trust trust,
@@ -298,30 +437,22 @@ void Outflows::on_receipt(const envelope::Receipt& receipt, std::string_view mac
         return;
     }
     if (receipt.is_bounce) {
-        for (const Fate& fate : receipt.fates) {
-            if (fate.kind == Fate::Kind::refused && fate.first > flow.received && fate.count == 1) {
-                settle(flow, fate, now);
-            }
-        }
-        return;
+        return on_bounce(flow, receipt, now);
     }
     flow.heard_at = now;
     flow.probes.on_receipt(receipt.fates.size());
     const bool has_gap = receipt.gap == flow.round && !flow.is_closed;
-    const bool has_lost_memory = receipt.received < flow.received && !receipt.is_restored &&
-                                 (has_gap || receipt.closed != nullptr);
-    if (receipt.is_unknown || has_lost_memory) {
-        const bool had_unreceived = flow.has_unreceived();
-        abandon(flow, true, "the router of " + flow.machine + " has restarted", now);
-        if (had_unreceived) {
-            flow.lane->patient_until = now + Availability::worker_timeout;
-        }
-        return;
+    if (receipt.is_unknown || is_forgotten(flow, receipt, now)) {
+        return abandon(flow,
+                       "the router of " + flow.machine +
+                           (receipt.is_unknown ? " has restarted" : " has forgotten it"),
+                       now);
     }
     if (receipt.closed != nullptr) {
         return close(flow, receipt, now);
     }
-    if (receipt.received > flow.received || (flow.is_local && !receipt.fates.empty())) {
+    if (flow.has_messages &&
+        (receipt.received > flow.received || (flow.is_local && !receipt.fates.empty()))) {
         flow.had_instance = true;
         if (flow.lane->parked.empty() || !flow.lane->lacks_instance) {
             flow.lane->patient_until = base::never;
@@ -337,9 +468,42 @@ void Outflows::on_receipt(const envelope::Receipt& receipt, std::string_view mac
     for (const Fate& fate : receipt.fates) {
         settle(flow, fate, now);
     }
-    put_back_released(flow, now);
+    put_back_released(flow, {flow.machine, {}}, now);
     if (has_gap) {
         go_back(flow, now);
+    }
+}
+
+void Outflows::on_copied(const envelope::FlowTag& tag) {
+    if (const auto found = flows_.find(tag.flow); found != flows_.end()) {
+        found->second.copied_to = std::max(found->second.copied_to, tag.number);
+    }
+}
+
+// The router of a machine has only what a program restores, unless it has taken over from the last one.
+void Outflows::on_table_changed(base::Instant now) {
+    for (const FlowId id : busy_) {
+        Outflow& flow = flows_.at(id);
+        const MachineEntry* machine = table_.machine(flow.machine);
+        if (machine == nullptr || !machine->is_sound()) {
+            due_ = flow.has_messages ? due_ : now;
+        } else if (machine->catalog != nullptr && !flow.is_local &&
+                   flow.incarnation != machine->incarnation()) {
+            if (machine->catalog->continues != flow.incarnation) {
+                cut(flow, now);
+            }
+            flow.incarnation = machine->incarnation();
+            flow.heard_at = now;
+            flow.probes.hurry(now);
+        }
+    }
+}
+
+void Outflows::on_new_rules(base::Instant now) {
+    for (const FlowId id : busy_) {
+        if (Outflow& flow = flows_.at(id); flow.has_unreceived()) {
+            cut(flow, now);
+        }
     }
 }
 
@@ -356,7 +520,11 @@ void Outflows::go_back(Outflow& flow, base::Instant now) {
     flow.resend_at = now + outflow_review_interval * std::min(flow.vain_resends, vain_resends_max);
     busy_.insert(flow.id);
     due_ = std::min(due_, flow.resend_at);
-    lanes_.stop(*flow.lane, now);
+    if (flow.has_messages) {
+        lanes_.stop(*flow.lane, now);
+    } else {
+        flow.is_cut = true;
+    }
 }
 
 void Outflows::send_tagged(const Outflow& flow, const envelope::FlowTag& tag, base::ByteView body,
@@ -376,7 +544,7 @@ void Outflows::send_tagged(const Outflow& flow, const envelope::FlowTag& tag, ba
     outlet_.send_tagged(transit, now);
 }
 
-void Outflows::send_probe(Outflow& flow, FlowNumber number, envelope::Probe probe,
+void Outflows::send_probe(const Outflow& flow, FlowNumber number, envelope::Probe probe,
                           base::Instant now) {
     const envelope::ErrorFields error{
         std::string(envelope::notice::probe), {}, {}, flow.lane->destination};
@@ -423,7 +591,11 @@ void Outflows::resend(Outflow& flow, base::Instant now) {
                  now);
             continue;
         }
-        const ParkedMessage parked{copy.message, copy.owner, copy.body};
+        ParkedMessage parked = parked_of(flow, copy);
+        if (is_over(parked, now)) {
+            settle(flow, {number}, now);
+            continue;
+        }
         if (bytes >= resend_slice_bytes || !outlet_.has_room(transit_of(parked), way)) {
             break;
         }
@@ -433,6 +605,8 @@ void Outflows::resend(Outflow& flow, base::Instant now) {
         ++counters_.resent;
         envelope::FlowTag tag = next_tag(flow, parked.message.flags);
         tag.number = number;
+        flow.copied_to = std::max(flow.copied_to, number);
+        shorten_timeout(parked, now);
         send_tagged(flow, tag, parked.body, parked.message.hops, now);
     }
     if (flow.resend_from >= flow.sent.next()) {
@@ -464,61 +638,77 @@ void Outflows::probe_if_stalled(Outflow& flow, base::Instant now) {
     }
 }
 
-bool Outflows::has_other_instance(const Outflow& flow, base::Instant now) {
-    const SentMessages::Copy copy = flow.sent.at(flow.sent.first_from(flow.received + 1));
-    if (copy.owner == nullptr) {
-        return false;
+// Messages that have reruns left don't wait for a machine that is away, if another one can take them.
+void Outflows::rerun_elsewhere(Outflow& flow, FlowNumber first, base::Instant now) {
+    for (FlowNumber n = flow.sent.first_from(first); n < flow.sent.next();
+         n = flow.sent.first_from(n + 1)) {
+        const ParkedMessage parked = parked_of(flow, flow.sent.at(n));
+        if (parked.owner == nullptr) {
+            continue;
+        }
+        Transit message = transit_of(parked);
+        const std::uint32_t reruns = reruns_of(message);
+        const Decision other =
+            reruns > 0 ? outlet_.choose(message, table_.machine(flow.machine), now) : Decision{};
+        if (!other.bound || !other.machine->is_sound()) {
+            break;
+        }
+        if (parked.message.reruns < reruns) {
+            flow.is_cut = true;
+            settle(flow, {n, 1, Fate::Kind::doubted}, now);
+        }
     }
-    const ParkedMessage parked{copy.message, copy.owner, copy.body};
-    Transit message = transit_of(parked);
-    const Decision decision = outlet_.choose(message, table_.machine(flow.machine), now);
-    return decision.bound &&
-           (decision.outcome == Decision::Outcome::delivered ||
-            (decision.outcome == Decision::Outcome::forwarded && decision.machine->is_sound()));
+    put_back_released(flow, {flow.machine, {}}, now);
 }
 
 void Outflows::review(Outflow& flow, base::Instant now) {
     const MachineEntry* machine = table_.machine(flow.machine);
-    const bool is_reachable = machine != nullptr && machine->reachable();
-    const bool is_sound = is_reachable && machine->is_sound();
-    const bool is_back = is_sound && (now - flow.sound_at > 2 * outflow_review_interval ||
-                                      std::exchange(flow.incarnation, machine->incarnation()) !=
-                                          machine->incarnation());
-    if (is_back) {  // so the next probe is due
+    const bool is_sound = machine != nullptr && machine->is_sound();
+    if (is_sound && now - flow.sound_at > 2 * outflow_review_interval) {  // so a probe is due
         flow.heard_at = now;
         flow.probes.hurry(now);
     }
     flow.sound_at = is_sound ? now : flow.sound_at;
-    flow.reachable_at = is_reachable ? now : flow.reachable_at;
-    const std::string why = availability_.machines().explain(
-        is_sound ? "the router of " + flow.machine + " doesn't answer" : "its machine is away",
-        flow.machine, now);
+    ParkedMessage oldest;
+    while (!flow.sent.empty()) {
+        const FlowNumber number = flow.sent.first_from(1);
+        oldest = parked_of(flow, flow.sent.at(number));
+        if (now - oldest.since < outflow_review_interval || !is_over(oldest, now)) {
+            break;
+        }
+        settle(flow, {number}, now);
+    }
+    if (flow.sent.empty()) {
+        return;
+    }
+    const base::Duration loss_timeout = availability_.loss_timeout(nullptr);
+    // Routes need some time after an outage. An event has no timeout, and its sender is told sooner.
+    const base::Duration patience =
+        !is_sound && (flow.has_messages || transit_of(oldest).view.timeout_at != 0)
+            ? availability_.flow_outage_of(flow.lane->destination) + outage_margin
+            : loss_timeout;
     const Waiter waiter{.kind = Waiter::Kind::running_job,
                         .since = is_sound ? flow.heard_at : flow.sound_at,
-                        .timeout = availability_.loss_timeout(nullptr)};
+                        .timeout = patience};
+    const base::Duration away = now - flow.sound_at;
     if (availability_.of({{}, flow.machine}, waiter, now).is_gone()) {
-        // Its receipts may have no way back, and then every repetition would run.
-        if (is_sound && flow.has_unreceived() && !has_other_instance(flow, now)) {
-            fail(flow, flow.received + 1U, UINT32_MAX, why + ". It may have arrived", now);
-        }
-        return abandon(flow, true, why, now);
-    }
-    if (!is_sound && flow.has_unreceived() &&
-        ((now - flow.sound_at >= outflow_failover_delay && has_other_instance(flow, now)) ||
-         (now - flow.reachable_at >= Availability::restart_timeout &&
-          availability_
-              .of(envelope::split_address(flow.lane->destination), {.since = flow.reachable_at},
-                  now)
-              .is_gone()))) {
-        abandon(flow, false, why, now);
-    }
-    if (is_sound && !flow.sent.empty()) {
+        abandon(flow,
+                availability_.machines().explain(
+                    is_sound ? "the router of " + flow.machine + " doesn't answer"
+                             : "its machine is away",
+                    flow.machine, now),
+                now);
+    } else if (is_sound) {
         probe_if_stalled(flow, now);
+    } else if (!flow.has_messages || away >= outflow_failover_delay) {
+        rerun_elsewhere(flow, flow.has_messages && away < loss_timeout ? flow.received + 1 : 1,
+                        now);
     }
 }
 
 void Outflows::forget_idle(base::Duration idle_for, base::Instant now) {
     swept_at_ = now;
+    const bool are_many = flows_.size() > quiet_outflows_max;
     std::erase_if(flows_, [&](const auto& one) {
         const Outflow& flow = one.second;
         const bool was_vain = flow.is_closed && flow.received == 0;
@@ -526,7 +716,12 @@ void Outflows::forget_idle(base::Duration idle_for, base::Instant now) {
             return false;
         }
         listener_.on_forgotten(flow);
-        std::erase(flow.lane->flows, &flow);
+        if (!flow.is_local && availability_.is_reachable(flow.machine) &&
+            (are_many ||
+             availability_.flow_outage_of(flow.lane->destination) > Availability::flow_outage)) {
+            send_probe(flow, 0, {.is_last = true}, now);
+        }
+        std::erase(flow.has_messages ? flow.lane->flows : flow.lane->calls, &flow);
         lanes_.erase_if_unused(*flow.lane);
         return true;
     });
@@ -540,7 +735,7 @@ void Outflows::turn(base::Instant now) {
     for (auto next = busy_.begin(); next != busy_.end();) {
         const auto id = next++;
         Outflow& flow = flows_.at(*id);
-        if (is_review_due && !flow.is_local && !flow.sent.empty()) {
+        if ((is_review_due || !flow.has_messages) && !flow.is_local && !flow.sent.empty()) {
             review(flow, now);
         }
         if (flow.resend_from != 0 && flow.sent.empty()) {  // the next message begins a new flow
@@ -574,7 +769,7 @@ bool Outflows::has_messages_under_way() const {
 std::size_t Outflows::unsettled() const {
     std::size_t count = 0;
     for (const FlowId id : busy_) {
-        count += flows_.at(id).sent.size();
+        count += flows_.at(id).has_messages ? flows_.at(id).sent.size() : 0;
     }
     return count;
 }
@@ -600,40 +795,81 @@ std::vector<StoredLane> Outflows::store(base::Instant now) {
     const auto copy_of = [](const std::shared_ptr<base::Bytes>& owner, base::ByteView body) {
         return owner != nullptr ? std::make_shared<base::Bytes>(body.begin(), body.end()) : nullptr;
     };
-    std::vector<StoredLane> all;
-    lanes_.for_each([&](Lane& lane) {
-        StoredLane stored{lane.source, lane.destination};
-        for (const Outflow* flow : lane.flows) {
+    const auto store_flows = [&](const std::vector<Outflow*>& flows) {
+        std::vector<StoredLane::Flow> stored;
+        for (const Outflow* flow : flows) {
             const SentMessages& sent = flow->sent;
             if (sent.empty()) {
                 listener_.on_forgotten(*flow);
                 continue;
             }
-            stored.flows.push_back({flow->id, flow->machine, flow->incarnation, flow->is_protected,
-                                    flow->is_closed, sent.next(), flow->received, flow->round});
+            stored.push_back({flow->id,
+                              flow->machine,
+                              flow->incarnation,
+                              flow->is_protected,
+                              flow->is_closed,
+                              sent.next(),
+                              flow->received,
+                              flow->round,
+                              {},
+                              flow->is_cut});
             for (FlowNumber n = sent.first_from(1); n < sent.next(); n = sent.first_from(n + 1)) {
-                const SentMessages::Copy copy = sent.at(n);
-                stored.flows.back().messages.push_back(
-                    {copy.message, n, copy_of(copy.owner, copy.body)});
+                if (ParkedMessage one = parked_of(*flow, sent.at(n)); !is_over(one, now)) {
+                    one.message.since -= now - base::Instant{};
+                    stored.back().messages.push_back(
+                        {one.message, n, copy_of(one.owner, one.body)});
+                }
             }
         }
+        return stored;
+    };
+    std::vector<StoredLane> all;
+    lanes_.for_each([&](Lane& lane) {
+        StoredLane stored{
+            lane.source, lane.destination, store_flows(lane.flows), {}, store_flows(lane.calls)};
         for (const ParkedMessage& parked : lanes_.take_parked(lane, now)) {
             ++counters_.handed_over;
             stored.parked.push_back(
                 {parked.message, 0, copy_of(parked.owner, parked.body), parked.is_protected});
         }
-        if (!stored.flows.empty() || !stored.parked.empty()) {
+        if (!stored.flows.empty() || !stored.parked.empty() || !stored.calls.empty()) {
             all.push_back(std::move(stored));
         }
     });
     return all;
 }
 
-void Outflows::restore(const std::vector<StoredLane>& lanes, bool is_recent, base::Instant now) {
-    const auto is_whole = [](const StoredLane::Message& one) {
-        envelope::EnvelopeView view;
-        return one.body != nullptr && envelope::read_envelope(*one.body, view) == nullptr;
-    };
+void Outflows::restore_flow(Lane& lane, const StoredLane::Flow& stored, bool has_messages,
+                            base::Duration age, base::Instant now) {
+    if (flows_.contains(stored.id)) {
+        return;
+    }
+    Outflow& flow = add(lane, stored.id, stored.machine, has_messages, now);
+    for (const StoredLane::Message& message : stored.messages) {
+        KeptMessage kept = message.kept;
+        kept.since += now - age - base::Instant{};
+        flow.sent.skip_to(message.number);
+        const bool has_data = is_whole(message);
+        keep_shared(flow, kept, has_data ? message.body : nullptr,
+                    has_data ? message.body->size() : 0, now);
+    }
+    flow.sent.skip_to(stored.next);
+    flow.incarnation = stored.incarnation;
+    flow.is_protected = stored.is_protected;
+    flow.is_closed = stored.is_closed;
+    flow.is_cut = stored.is_cut;
+    flow.had_instance = true;
+    flow.received = stored.received;
+    flow.copied_to = stored.next - 1;
+    flow.round = static_cast<std::uint8_t>((stored.round + 1) % envelope::FlowTag::rounds);
+    flow.sound_at = now - ProbeTimer::first_delay;  // so it is probed when it has a route
+    if (flow.is_local && age >= ClientSessions::lifetime) {
+        abandon(flow, "this router was away for too long", now);
+    }
+}
+
+void Outflows::restore(const std::vector<StoredLane>& lanes, base::Duration age,
+                       base::Instant now) {
     for (const StoredLane& stored : lanes) {
         Lane& lane = lanes_.find_or_add(stored.source, stored.destination);
         std::vector<ParkedMessage> parked;
@@ -645,27 +881,11 @@ void Outflows::restore(const std::vector<StoredLane>& lanes, bool is_recent, bas
         lanes_.put_back(lane, std::move(parked), now);
         lane.patient_until = now + Availability::restart_timeout;
         for (const StoredLane::Flow& one : stored.flows) {
-            if (flows_.contains(one.id)) {
-                continue;
-            }
-            Outflow& flow = add(lane, one.id, one.machine, now);
-            for (const StoredLane::Message& message : one.messages) {
-                flow.sent.skip_to(message.number);
-                const bool has_data = is_whole(message);
-                keep_shared(flow, message.kept, has_data ? message.body : nullptr,
-                            has_data ? message.body->size() : 0, now);
-            }
-            flow.sent.skip_to(one.next);
-            flow.incarnation = one.incarnation;
-            flow.is_protected = one.is_protected;
-            flow.is_closed = one.is_closed;
-            flow.had_instance = true;
-            flow.received = one.received;
-            flow.round = static_cast<std::uint8_t>((one.round + 1) % envelope::FlowTag::rounds);
-            // So it is probed when it has a route.
-            flow.sound_at = now - ProbeTimer::first_delay;
-            if (!is_recent) {
-                abandon(flow, true, "this router was away for too long", now);
+            restore_flow(lane, one, true, age, now);
+        }
+        for (const StoredLane::Flow& one : stored.calls) {
+            if (age < ClientSessions::lifetime) {  // or else their callers are gone
+                restore_flow(lane, one, false, age, now);
             }
         }
     }

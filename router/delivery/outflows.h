@@ -3,19 +3,24 @@
 //
 //   a receipt, or its absence, says      then the message
 //   handled, raised, failed, refused     is settled
-//   released                             goes back to its lane, and is bound anew
-//   there is a gap                       is repeated, with all that follow it
+//   released                             is bound anew
+//   there is a gap                       is repeated in its flow, with all that follow it
 //   nothing, for a while                 is followed by a probe, which queues behind it
-//   nothing, and the machine is away     fails if it was received, and else is released with a mark
+//   nothing, and the machine is away     waits for that machine, and in the end is in doubt
+//   the flow is forgotten there          is in doubt
 //
-// Promises: each message is settled once. Its error has `notRun` only if no flow can have brought it to
-// a handler. Beyond limits.held, the copies of received messages lose their data, and beyond
-// bytes_max() all copies do.
+// A message in doubt fails, unless its service has `reruns` left. Requests and events are messages
+// here. They differ in that they wait in no lane, and that their sender may stop waiting.
+//
+// Promises: each message is settled once. Only a rerun enters another flow if a handler may have got
+// it, and only if none can does its error have `notRun`. Beyond limits.held, the copies of received
+// messages lose their data, and beyond bytes_max() all copies do.
 #pragma once
 
 #include <functional>
 #include <map>
 
+#include "router/calls/request_log.h"
 #include "router/delivery/lanes.h"
 
 namespace jetway::router {
@@ -23,7 +28,7 @@ namespace jetway::router {
 // What the next router of this machine takes over.
 struct StoredLane {
     struct Message {
-        KeptMessage kept{};
+        KeptMessage kept{};                   // its `since` counts from the hand-over
         FlowNumber number = 0;                // in its flow
         std::shared_ptr<base::Bytes> body{};  // null if its data was dropped
         bool is_protected = false;            // only for a parked one
@@ -38,12 +43,14 @@ struct StoredLane {
         FlowNumber received = 0;
         std::uint8_t round = 0;
         std::vector<Message> messages{};
+        bool is_cut = false;
     };
 
     std::string source{};
     std::string destination{};
     std::vector<Flow> flows{};
     std::vector<Message> parked{};
+    std::vector<Flow> calls{};
 };
 
 class Outflows {
@@ -59,11 +66,13 @@ public:
     };
 
     // All of these must outlive this object.
-    Outflows(const Options& options, const RouteTable& table, const Availability& availability,
-             Counters& counters, Lanes& lanes, DeliveryOutlet& outlet, Listener& listener)
+    Outflows(const Options& options, const Destinations& destinations,
+             const Availability& availability, const RequestLog& requests, Counters& counters,
+             Lanes& lanes, DeliveryOutlet& outlet, Listener& listener)
         : options_(options),
-          table_(table),
+          destinations_(destinations),
           availability_(availability),
+          requests_(requests),
           counters_(counters),
           lanes_(lanes),
           outlet_(outlet),
@@ -73,7 +82,7 @@ public:
 
     // The flow that takes the next message to that machine, if there is one. It changes nothing.
     Outflow* current(std::string_view source, std::string_view destination,
-                     const MachineEntry& machine, bool is_protected);
+                     const MachineEntry& machine, bool is_protected, bool is_message);
     // The same, but it opens a flow. Returns nullptr if there is no room for the message.
     Outflow* open(const Transit& message, const MachineEntry& machine, base::Instant now);
     // True if current() would return this flow again, after it has kept a message.
@@ -92,6 +101,11 @@ public:
 
     void on_receipt(const envelope::Receipt& receipt, std::string_view machine, Trust trust,
                     base::Instant now);
+    // This router has taken the message back from a link that may have carried it.
+    void on_copied(const envelope::FlowTag& tag);
+    void on_table_changed(base::Instant now);
+    // Later messages may take a tunnel, or no longer take one. They must not overtake these.
+    void on_new_rules(base::Instant now);
     void turn(base::Instant now);
     base::Instant next_deadline() const { return due_; }
 
@@ -104,37 +118,48 @@ public:
     using Filter = std::function<bool(std::string_view source, const KeptMessage&)>;
     void fail_unsent(const envelope::FlowTag& tag, const Filter& is_wanted, base::Instant now);
     std::vector<StoredLane> store(base::Instant now);
-    // After a long time, the other routers have forgotten the flows.
-    void restore(const std::vector<StoredLane>& lanes, bool is_recent, base::Instant now);
+    void restore(const std::vector<StoredLane>& lanes, base::Duration age, base::Instant now);
 
 private:
     // A low limits.held must not refuse a burst that fits into the receiver's backlog.
     std::size_t bytes_max() const {
         return std::max(2 * options_.terminal.held, std::size_t{128} << 20U);
     }
-    Outflow& add(Lane& lane, FlowId id, const std::string& machine, base::Instant now);
+    Outflow& add(Lane& lane, FlowId id, const std::string& machine, bool has_messages,
+                 base::Instant now);
     void begin_keeping(Outflow& flow, base::Instant now);
     void end_keeping(Outflow& flow, std::size_t bytes_before);
     void drop_data(Outflow& flow, FlowNumber last);
     void settle(Outflow& flow, const envelope::Fate& fate, base::Instant now);
-    bool put_back_released(const Outflow& flow, base::Instant now);
+    bool is_over(const ParkedMessage& call, base::Instant now) const;
+    std::uint32_t reruns_of(const Transit& message) const;
+    bool put_back_released(const Outflow& flow, const Release& release, base::Instant now);
+    void cut(Outflow& flow, base::Instant now);
+    void on_bounce(Outflow& flow, const envelope::Receipt& bounce, base::Instant now);
+    bool is_forgotten(const Outflow& flow, const envelope::Receipt& receipt,
+                      base::Instant now) const;
     void fail(Outflow& flow, std::uint64_t first, std::uint64_t end, std::string why,
               base::Instant now);
     void close(Outflow& flow, const envelope::Receipt& receipt, base::Instant now);
-    void abandon(Outflow& flow, bool fails_received, const std::string& why, base::Instant now);
+    void abandon(Outflow& flow, const std::string& why, base::Instant now);
     void go_back(Outflow& flow, base::Instant now);
     void resend(Outflow& flow, base::Instant now);
     void send_tagged(const Outflow& flow, const envelope::FlowTag& tag, base::ByteView body,
                      std::uint8_t hops, base::Instant now);
-    void send_probe(Outflow& flow, FlowNumber number, envelope::Probe probe, base::Instant now);
+    void send_probe(const Outflow& flow, FlowNumber number, envelope::Probe probe,
+                    base::Instant now);
     void probe_if_stalled(Outflow& flow, base::Instant now);
-    bool has_other_instance(const Outflow& flow, base::Instant now);
+    void rerun_elsewhere(Outflow& flow, FlowNumber first, base::Instant now);
     void review(Outflow& flow, base::Instant now);
+    void restore_flow(Lane& lane, const StoredLane::Flow& stored, bool has_messages,
+                      base::Duration age, base::Instant now);
     void forget_idle(base::Duration idle_for, base::Instant now);
 
     const Options& options_;
-    const RouteTable& table_;
+    const Destinations& destinations_;
+    const RouteTable& table_ = destinations_.table();
     const Availability& availability_;
+    const RequestLog& requests_;
     Counters& counters_;
     Lanes& lanes_;
     DeliveryOutlet& outlet_;

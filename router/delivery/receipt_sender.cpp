@@ -11,6 +11,7 @@ constexpr std::size_t receipt_bytes_max = std::size_t{16} << 10U;
 
 void ReceiptSender::note_gap(Inflow& flow, std::uint8_t round, base::Instant now) {
     flow.gap = flow.last_round = round;
+    flow.is_contested = flow.is_contested || flow.next == 1;
     owe(flow, now);
 }
 
@@ -82,6 +83,11 @@ void ReceiptSender::send(Inflow& flow, base::Instant now) {
                                   .is_awaited = flow.is_awaited,
                                   .is_restored = flow.is_restored,
                                   .is_unknown = flow.is_unknown};
+        if (flow.next == 1) {
+            const base::Instant longest = now - std::chrono::hours(48);
+            receipt.memory_ms = static_cast<std::uint64_t>(
+                (now - std::max(flow.blind_until, longest)) / std::chrono::milliseconds(1));
+        }
         for (std::size_t bytes = 0; next != fates.end() && bytes < bytes_max; ++next) {
             bytes += flow.is_local ? 0 : envelope::packed_size(*next);
             receipt.fates.push_back(std::move(*next));

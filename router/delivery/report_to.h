@@ -22,10 +22,12 @@ struct ReportTo {
 
 // The state of a message that is settled from end to end.
 struct DeliveryMark {
-    // Its place among all messages of this machine's programs. If it is 0, it enters no flow.
+    // Its place among all messages of this machine's programs. It is 0 for any other envelope.
     std::uint64_t order = 0;
     ReportTo report_to{};
     bool was_released = false;  // a flow has carried it, and has given it back
+    std::uint8_t reruns = 0;    // so far
+    std::uint8_t releases = 0;  // the same, for a request or an event
 };
 
 }  // namespace jetway::router

@@ -9,6 +9,7 @@
 #include <memory>
 #include <vector>
 
+#include "base/time.h"
 #include "envelope/flow.h"
 #include "router/delivery/report_to.h"
 
@@ -23,6 +24,9 @@ struct KeptMessage {
     ReportTo report_to{};
     std::uint8_t flags = 0;
     std::uint8_t hops = 0;
+    std::uint8_t reruns = 0;
+    std::uint8_t releases = 0;
+    base::Instant since{};  // when its flow took it
 };
 
 class SentMessages {

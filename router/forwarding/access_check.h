@@ -40,6 +40,12 @@ public:
     // True if the answer is from the machine that got the request, which may no longer offer it.
     bool is_from_former_provider(const Transit& answer, const Decision& decision) const;
 
+    void on_new_rules(base::Instant now) { changed_at_ = now; }
+    // True if a machine may have lacked the present rules at that time.
+    bool has_newer_rules(base::Instant than) const {
+        return than - std::chrono::minutes(1) < changed_at_;
+    }
+
     // The same as ForwardingState's, for what this router answers itself.
     ProtectedCallers& own_callers() { return own_callers_; }
     ProtectedCalls& calls() { return calls_; }
@@ -56,6 +62,7 @@ private:
     ConnectionTable& connections_;
     ProtectedCalls calls_;
     ProtectedCallers own_callers_;
+    base::Instant changed_at_ = base::Instant::min();
 };
 
 // Why this machine may not send to that destination, or connect to it. `machine` is where the

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "envelope/address.h"
+#include "envelope/digest.h"
 #include "envelope/direct.h"
 #include "router/calls/envelope_spans.h"
 #include "router/forwarding/handler_name.h"
@@ -33,18 +34,16 @@ Forwarder::Forwarder(const Options& options, ConnectionTable& connections,
       calls_(calls),
       availability_(availability),
       attachments_(attachments),
-      own_services_(options, connections, paths, copies_, calls, delivery_, *this,
-                    std::move(on_request)),
+      own_services_(options, connections, paths, calls, delivery_, *this, std::move(on_request)),
       destinations_(table),
       transmitter_(options.terminal, connections),
       flow_(options.terminal, connections, neighbours, paths, transmitter_, destinations_,
             counters_),
       waiting_(options, neighbours, availability),
-      copies_(options, table, *this),
       addresses_(options, table),
       access_(options, connections),
-      refuser_(options, connections, access_, calls, availability.machines(), duplicates_, copies_,
-               counters_, delivery_, *this, [this](std::string_view address, base::Instant now) {
+      refuser_(options, connections, access_, calls, availability.machines(), counters_, delivery_,
+               *this, [this](std::string_view address, base::Instant now) {
                    const Decision::Outcome outcome = decide(address, now).outcome;
                    return outcome != Decision::Outcome::refused &&
                           outcome != Decision::Outcome::waits;
@@ -187,15 +186,20 @@ bool Forwarder::parse(Transit& transit, base::Instant now) {
                    now);
     }
     ReportTo& report_to = transit.delivery.report_to;
-    if (transit.job.role == JobRole::none && !transit.traced() &&
-        Delivery::is_message(transit.view, report_to.is_set())) {
-        transit.delivery.order = delivery_.next_order();
-    } else if (report_to.is_set() &&
-               (transit.job.role != JobRole::none || transit.view.destination.ends_with('*'))) {
+    mark(transit, sort_of(transit.view, report_to.is_set()));
+    if (report_to.is_set() &&
+        (transit.job.role != JobRole::none || transit.view.destination.ends_with('*'))) {
         delivery_.settle(std::exchange(report_to, {}), {}, now);
     }
     if (transit.job.role == JobRole::none || !calls_.farm().take_answer(transit, now)) {
         bind(transit, now);
+    }
+}
+
+void Forwarder::mark(Transit& transit, Sort sort) {
+    if (transit.job.role == JobRole::none && !transit.traced()) {
+        transit.sort = sort;
+        transit.delivery.order = sort == Sort::message ? delivery_.next_order() : 0;
     }
 }
 
@@ -219,9 +223,7 @@ void Forwarder::from_router(Transit& transit, base::Instant now) {
                         "an envelope between routers must carry a pin", now);
         return;
     }
-    if (waiting_.size() == 0 || !wait_behind_rebound(transit, now)) {
-        follow_pin(transit, Refusal::no_route, "the machine can't be reached", now);
-    }
+    follow_pin(transit, Refusal::no_route, "the machine can't be reached", now);
 }
 
 // The envelope ends here. If this router passed it on, the next one would take it for ours.
@@ -277,6 +279,12 @@ void Forwarder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, b
     if (calls_.tracer().is_on()) {
         begin_span(calls_.tracer(), transit, nullptr, options_.terminal.max_frame, sampled, now);
     }
+    // An error waits for no successor. One without `inReplyTo` is for no handler.
+    if (const Sort sort = sort_of(transit.view, false);
+        sort != Sort::other && !is_for_no_handler(transit.view) &&
+        envelope::split_address(fields.source).machine == options_.machine) {
+        mark(transit, fields.error != nullptr ? Sort::request : sort);
+    }
     bind(transit, now);
 }
 
@@ -289,9 +297,15 @@ void Forwarder::bind(Transit& transit, base::Instant now) {
         return;
     }
     const Destination to = find(transit);
+    if (transit.delivery.was_released && transit.sort != Sort::message &&
+        awaits_instance(transit, to, {}, now)) {
+        return;
+    }
+    if (transit.is_copy_for_one_machine()) {
+        return send_copy(transit, to, now);
+    }
     const Decision decision = decide_at_first(to, transit.view.destination, &transit.view, now);
     if (!to.address.machine.empty()) {
-        transit.flags &= static_cast<std::uint8_t>(~flag::reroutable);
         transit.pin = to.address.machine;
         if (to.machine != nullptr && to.machine->stopping && to.service != nullptr &&
             wait_for_return(transit, Refusal::no_instance, now)) {
@@ -310,7 +324,87 @@ void Forwarder::bind(Transit& transit, base::Instant now) {
     }
 }
 
-// Binds an envelope to another machine, because the one that it was bound to can't be reached.
+// A machine that is named is tried whatever the table says, but not again once it has had no instance.
+// Returns true if the call waits for one, or is refused.
+bool Forwarder::awaits_instance(Transit& call, const Destination& to, const Release& release,
+                                base::Instant now) {
+    const std::string_view machine = call.sort == Sort::event ? call.pin : to.address.machine;
+    const envelope::Address there{to.service != nullptr ? to.service->name : to.address.service,
+                                  machine};
+    if (!availability_.is_reachable(machine) || availability_.has_instance(there) ||
+        (to.service != nullptr && to.service->http)) {
+        return false;
+    }
+    call.pin = machine;
+    call.lack = Lack::instance;
+    if (release.is_awaited) {
+        call.expires = std::min(now + Availability::restart_timeout,
+                                Availability::just_before_timeout(call.view, now));
+    }
+    if (wait_for_return(call, Refusal::no_instance, now)) {
+        return true;
+    }
+    if (call.expires != base::never && call.expires > now) {
+        wait_for_route(call, now);
+    } else if (release.why != nullptr) {
+        refuser_.refuse_for(call, *release.why, now);
+    } else {
+        refuser_.refuse(call, Refusal::no_instance, "its instance has ended", now);
+    }
+    return true;
+}
+
+void Forwarder::bind_released(Transit& call, const Release& release, base::Instant now) {
+    constexpr std::uint8_t releases_max = 12;
+    const Connection* sender =
+        connections_.find_client(envelope::split_address(call.view.source).service);
+    call.from = sender != nullptr ? sender->terminal.id() : 0;
+    const Destination to = find(call);
+    const envelope::Address there{to.service != nullptr ? to.service->name : to.address.service,
+                                  release.machine};
+    const Decision other =
+        call.sort == Sort::event ? Decision{} : choose(call, table().machine(release.machine), now);
+    call.pin = call.sort == Sort::event ? release.machine : to.address.machine;
+    // The table may be behind that machine, or the other way round.
+    const bool is_listed = availability_.has_instance(there);
+    const base::Instant retry_at =
+        now + std::chrono::milliseconds(20) * (1U << std::min<unsigned>(call.delivery.releases, 6));
+    const bool may_go_on = ++call.delivery.releases <= releases_max || release.why == nullptr;
+    if (may_go_on && other.bound && other.outcome != Decision::Outcome::refused &&
+        other.machine->reachable()) {
+        send_as(call, other, now);
+    } else if (release.why != nullptr &&
+               (!may_go_on || release.is_final ||
+                (is_listed && retry_at >= Availability::just_before_timeout(call.view, now)))) {
+        refuser_.refuse_for(call, *release.why, now);
+    } else if (is_listed) {
+        call.lack = Lack::turn;
+        call.expires = retry_at;
+        if (waiting_.add(call, now) != RouteWait::Added::waits) {
+            refuser_.refuse(call, Refusal::overloaded, "too many envelopes wait for a route", now);
+        }
+    } else if (!awaits_instance(call, to, release, now)) {
+        bind(call, now);
+    }
+}
+
+// For a caller of 0.6.0: gives a protected envelope back to its first router, which has a copy.
+void Forwarder::give_back(Transit& transit, base::Instant now) {
+    const envelope::EnvelopeView& view = transit.view;
+    calls_.send_notice({.code = envelope::notice::returned,
+                        .machine = std::string(envelope::split_address(view.source).machine),
+                        .service = std::string(view.destination),
+                        .answer_to = std::string(view.answer_to()),
+                        .id = {view.answer_id().begin(), view.answer_id().end()},
+                        .is_protected = true,
+                        .is_duplicate = transit.is_possible_duplicate(),
+                        .number = envelope::first_of_sha256(view.data) +
+                                  envelope::first_of_sha256(base::as_bytes(view.source))},
+                       now);
+    refuser_.drop(Refusal::no_instance);
+}
+
+// For a caller of 0.6.0: binds an envelope to another machine, because its own can't be reached.
 void Forwarder::bind_again(Transit& transit, base::Instant now) {
     if (transit.hops <= 1) {
         refuser_.refuse(transit, Refusal::hop_limit, "the hop limit is used up", now);
@@ -331,8 +425,10 @@ void Forwarder::follow_pin(Transit& transit, Refusal otherwise, std::string_view
                            base::Instant now) {
     const MachineEntry* machine = destinations_.table().machine(transit.pin);
     const Decision decision = decider(transit.view, now).on_the_way(machine, {});
-    if (decision.outcome == Decision::Outcome::forwarded &&
-        (machine->is_sound() || !has_sound_instance(transit, now))) {
+    if (goes_back(transit, machine, now)) {
+        delivery_.give_back(transit);
+        refuser_.drop(Refusal::no_route);
+    } else if (decision.outcome == Decision::Outcome::forwarded) {
         if (transit.hops <= machine->hops) {
             refund_detour(transit, *machine);
         }
@@ -357,10 +453,9 @@ void Forwarder::deliver_tagged(Transit& transit, base::Instant now) {
 // Handles an envelope that is bound to this machine.
 void Forwarder::deliver_here(Transit& transit, base::Instant now) {
     if (!transit.view.in_reply_to.empty()) {
-        if (const auto body = copies_.empty() ? nullptr : copies_.corrected(transit.view, now)) {
-            Transit corrected = transit;
-            corrected.set_body(body);
-            return deliver_here(corrected, now);
+        if (transit.job.role == JobRole::none &&
+            calls_.log().take_repetition(transit.view, transit.is_possible_duplicate())) {
+            return refuser_.drop(Refusal::link_lost);
         }
         calls_.farm().on_untagged_answer(transit, now);
         calls_.on_answer(transit, now);
@@ -370,12 +465,14 @@ void Forwarder::deliver_here(Transit& transit, base::Instant now) {
     // So stop early enough for the caller to learn that reason, and not `hop-limit`.
     const bool has_instance = to.service != nullptr && !to.service->here.empty();
     const int hops_reserved = has_instance ? std::max(1, options_.hop_limit / 2) : 1;
-    const bool may_rebind =
-        (transit.reroutable() || Calls::can_give_back(transit, now)) && transit.hops > hops_reserved;
+    const bool can_give_back = transit.is_returnable &&
+                               now < transit.arrived + Availability::restart_timeout &&
+                               transit.view.id.size() <= InFlight::longest_id && !transit.dry();
+    const bool may_rebind = (transit.reroutable() || can_give_back) && transit.hops > hops_reserved;
     const Decision decision =
         decider(transit.view, now).here(to, transit.view.destination, may_rebind, 0);
     if (decision.bound && transit.trust == Trust::tunnel) {  // only its sender can vouch for it
-        return calls_.give_back(transit, now);
+        return give_back(transit, now);
     }
     if (decision.bound) {  // no instance is up here, but one is elsewhere
         --transit.hops;
@@ -409,11 +506,6 @@ inline Decision Forwarder::decide_at_first(const Destination& to, std::string_vi
 
 void Forwarder::carry_out(Transit& transit, const Destination& to, const Decision& decision,
                           base::Instant now) {
-    // Otherwise a relay could bind it again, to a confined instance.
-    if (to.service != nullptr && to.service->has_confined && transit.trust == Trust::local &&
-        decision.bound && !transit.dry()) {
-        transit.is_protected = true;
-    }
     if ((transit.is_protected || !options_.access.empty()) &&
         !pass_access(transit, to, decision, now)) {
         return;
@@ -426,8 +518,6 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
     note_choice(transit.view, to, decision, transit.dry(), now);
     if (decision.machine != nullptr) {
         transit.pin = decision.machine->name;
-        transit.flags |= decision.bound ? flag::reroutable : std::uint8_t{0};
-        transit.is_returnable = decision.bound && to.service->is_on_several_machines();
     }
     switch (decision.outcome) {
         case Decision::Outcome::delivered:
@@ -446,7 +536,6 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
             conclude_own(transit, "router", own_services_.take_for_router(transit, now), now);
             break;
         case Decision::Outcome::asked:
-            duplicates_.check(transit, options_, now);
             conclude_own(transit, "http", own_services_.take_for_http(transit, to, now), now);
             break;
         case Decision::Outcome::echo:
@@ -476,6 +565,12 @@ void Forwarder::carry_out(Transit& transit, const Destination& to, const Decisio
 
 bool Forwarder::pass_access(Transit& transit, const Destination& to, const Decision& decision,
                             base::Instant now) {
+    // The request has left before its service got a rule, and so has the answer.
+    if (transit.trust == Trust::link && !transit.view.in_reply_to.empty() &&
+        access_.has_newer_rules(now - std::chrono::minutes(10)) &&
+        calls_.log().awaits_plain_answer(transit.view)) {
+        return true;
+    }
     const Refused why = access_.check(transit, to, decision);
     if (why) {
         refuser_.deny(transit, *why, now);
@@ -569,19 +664,17 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
     if (next != nullptr && (!flow_.empty() || next->fair_queue.has_flows())) {
         Paths::check_marker(transit, *next, flow_);
     }
-    const std::uint8_t protection =
-        transit.is_protected ? next->protection(transit.is_returnable) : 0;
+    const std::uint8_t protection = transit.is_protected ? next->protection() : 0;
     const envelope::Header header{.kind = Kind::envelope,
                                   .flags = static_cast<std::uint8_t>(transit.flags | protection),
                                   .hops = static_cast<std::uint8_t>(transit.hops - 1),
                                   .pin = transit.pin};
     const bool is_in_flow =
-        transit.delivery.order != 0 && next != nullptr && enters_flow(transit, *next);
-    const Sending sending =
-        is_in_flow ? send_in_flow(transit, *next, header, now)
-        : next != nullptr && transmitter_.send(*next, header, transit, table(), now)
-            ? Sending::sent
-            : Sending::no_room;
+        transit.sort != Sort::other && next != nullptr && enters_flow(transit, *next);
+    const Sending sending = is_in_flow ? send_in_flow(transit, *next, header, now)
+                            : next != nullptr && transmitter_.send(*next, header, transit, now)
+                                ? Sending::sent
+                                : Sending::no_room;
     if (sending == Sending::refused) {
         return;
     }
@@ -597,9 +690,6 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
     }
     if (is_to_confined && transit.trust == Trust::local && !envelope::has_flow_tag(transit.body)) {
         confinement_.on_sent(transit);
-    }
-    if ((protection & flag::returnable) != 0 && !is_in_flow) {
-        calls_.keep_copy(SentCopies::State::of(transit), transit.pin, {}, transit.body, now);
     }
     ++counters_.forwarded;
     ++next->forwarded;
@@ -660,9 +750,6 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
                                  !is_for_no_handler(transit.view);
         const bool is_limited = has_backlog && transit.job.role == JobRole::none;  // else by slots
         const bool has_arrived_in_flow = transit.delivery.report_to.kind == ReportTo::Kind::flow;
-        if (!has_arrived_in_flow && transit.delivery.order == 0) {
-            duplicates_.check(transit, options_, now);
-        }
         envelope::Header header{.kind = Kind::envelope,
                                 .flags = static_cast<std::uint8_t>(transit.flags & ~flag::sampled),
                                 .hops = transit.hops,
@@ -673,13 +760,21 @@ bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
             return;
         }
         Outflow* local = nullptr;
-        if (has_backlog && transit.delivery.order != 0 && to.forwarding.flows.is_on &&
+        const bool is_followed =
+            service != nullptr && Delivery::follows_handler(transit.view, *service);
+        const bool needs_local_flow =
+            transit.sort == Sort::message ||
+            (transit.sort == Sort::request && is_followed && service->policy->reruns > 0);
+        if (has_backlog && needs_local_flow && !has_arrived_in_flow && to.forwarding.flows.is_on &&
             !open_local_flow(transit, local, now)) {
             return;
         }
         if (local != nullptr ||
             (has_arrived_in_flow && service != nullptr && !is_for_no_handler(transit.view))) {
             header.flags |= note_in_flow(transit, local, to, *service, now);
+        }
+        if (!transit.view.in_reply_to.empty()) {
+            calls_.log().on_ended(transit.view.destination, transit.view.in_reply_to);
         }
         to.terminal.send_in_order(
             header, body, body.data() == transit.body.data() ? transit.owner : nullptr, now);

@@ -33,7 +33,6 @@
 #include "router/forwarding/confinement.h"
 #include "router/forwarding/decision.h"
 #include "router/forwarding/discards.h"
-#include "router/forwarding/duplicate_watch.h"
 #include "router/forwarding/flow_control.h"
 #include "router/forwarding/job_outbox.h"
 #include "router/forwarding/message_run.h"
@@ -107,7 +106,13 @@ public:
     // Call it whenever the route table has changed. It tries again to send the envelopes that wait
     // for a route.
     void on_table_changed(base::Instant now);
-    void on_options_changed() { destinations_.forget(); }
+    void on_options_changed(bool has_new_rules, base::Instant now) {
+        destinations_.forget();
+        if (has_new_rules) {
+            access_.on_new_rules(now);
+            delivery_.outflows().on_new_rules(now);
+        }
+    }
     const Destinations& destinations() const { return destinations_; }
     const RouteTable& table() const { return destinations_.table(); }
 
@@ -184,6 +189,12 @@ private:
                              const envelope::EnvelopeView* envelope, base::Instant now) const;
     void bind(Transit& transit, base::Instant now);
     void bind_again(Transit& transit, base::Instant now);
+    void give_back(Transit& transit, base::Instant now);
+    void mark(Transit& transit, Sort sort);
+    void send_copy(Transit& copy, const Destination& to, base::Instant now);
+    bool awaits_instance(Transit& call, const Destination& to, const Release& release,
+                         base::Instant now);
+    void bind_released(Transit& call, const Release& release, base::Instant now) override;
     Destination find(Transit& transit) {
         Destination to = destinations_.find(transit.view.destination);
         transit.redirected =
@@ -296,7 +307,7 @@ private:
 
     // forwarder_failover.cpp
     void refund_detour(Transit& transit, const MachineEntry& machine) const;
-    bool has_sound_instance(Transit& transit, base::Instant now);
+    bool goes_back(Transit& transit, const MachineEntry* machine, base::Instant now);
     void send_again(const std::vector<OwnedEnvelope>& envelopes, const Neighbour& from,
                     base::Instant now);
 
@@ -310,7 +321,6 @@ private:
     }
     bool somebody_waits(const Transit& transit, base::Instant now);
     void wait_for_route(Transit& transit, base::Instant now);
-    bool wait_behind_rebound(Transit& transit, base::Instant now);
     bool wait_behind_messages(Transit& transit, const Decision& decision, base::Instant now);
     void bind_waiting(WaitingQueue::Entry& entry, base::Instant now);
     bool wait_for_return(Transit& transit, Refusal refusal, base::Instant now);
@@ -325,7 +335,6 @@ private:
     Path protected_path_to(const MachineEntry& machine, base::Instant now) override;
     void ask_for_work(TerminalId client, base::Instant now) override;
     void report_carried(base::Instant now);
-    void send_elsewhere(Transit& transit, std::string_view machine, base::Instant now) override;
     const AccessCheck& access() const override { return access_; }
 
     const Options& options_;
@@ -345,8 +354,6 @@ private:
     JobOutbox outbox_{options_.terminal, neighbours_, flow_};
     base::Instant report_carried_at_ = base::never;
     AnswerWatch answer_watch_;
-    DuplicateWatch duplicates_;
-    CopiedRequests copies_;
     AddressCheck addresses_;
     AccessCheck access_;
     Confinement confinement_{options_};
@@ -354,8 +361,8 @@ private:
     std::shared_ptr<base::Bytes> repaired_body_;  // of the last envelope that had nil keys
     Backlogs backlogs_{options_.terminal, connections_};
     Discards discards_{options_, counters_, refuser_.record().log(), backlogs_, *this};
-    Delivery delivery_{options_,  connections_, destinations_.table(), availability_, counters_,
-                       discards_, *this};
+    Delivery delivery_{options_,     connections_, destinations_, availability_,
+                       calls_.log(), counters_,    discards_,     *this};
     base::Bytes tagged_;                           // a small message with its tag, or its beginning
     const envelope::FlowTag* arriving_ = nullptr;  // of the message that is on the shortcut
     const envelope::Frame* arriving_frame_ = nullptr;  // the same, with that tag

@@ -27,19 +27,22 @@ void Forwarder::copy_to_all(Transit& transit, const Destination& to, base::Insta
     }
     for (const std::string_view name : machines) {
         Transit copy = transit;
-        copy.flags &= static_cast<std::uint8_t>(~envelope::flag::reroutable);
         copy.pin = name;
         copy.expires = base::never;
-        const std::string_view text = transit.view.destination;
-        const Decision decision =
-            name == options_.machine
-                ? decider(transit.view, now).here(to, text, false, 0)
-                : decider(transit.view, now).on_the_way(table().machine(name), text);
-        if (to.address.every_instance() && name == options_.machine) {
-            copy_to_instances(copy, to, decision, now);
-        } else {
-            carry_out(copy, to, decision, now);
-        }
+        send_copy(copy, to, now);
+    }
+}
+
+void Forwarder::send_copy(Transit& copy, const Destination& to, base::Instant now) {
+    const std::string_view text = copy.view.destination;
+    const bool is_here = copy.pin == options_.machine;
+    const Decision decision =
+        is_here ? decider(copy.view, now).here(to, text, false, 0)
+                : decider(copy.view, now).on_the_way(table().machine(copy.pin), text);
+    if (to.address.every_instance() && is_here) {
+        copy_to_instances(copy, to, decision, now);
+    } else {
+        carry_out(copy, to, decision, now);
     }
 }
 

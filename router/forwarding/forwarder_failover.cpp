@@ -20,6 +20,20 @@ bool may_take_stranded(const MachineEntry& neighbour, const WaitingQueue::Entry&
            (is_relay || envelope::split_address(entry.view().source).machine == neighbour.name);
 }
 
+// True if the envelope may have arrived, and nothing would keep a copy from a second handler.
+bool must_not_repeat(Transit& transit) {
+    if (!transit.is_possible_duplicate() || transit.dry() || envelope::has_flow_tag(transit.body) ||
+        transit.parse() != nullptr) {
+        return false;
+    }
+    const envelope::EnvelopeView& view = transit.view;
+    const std::string_view service = envelope::split_address(view.destination).service;
+    const bool is_for_client = service.starts_with(envelope::client_prefix);
+    return !has_job_tag(transit.body, view) && !(is_for_client && view.is_answer()) &&
+           (is_for_client || !envelope::reserved_name(service)) &&
+           !(!view.error.empty() && view.in_reply_to.empty());
+}
+
 }  // namespace
 
 void Forwarder::on_link_down(Neighbour& dead, const std::function<void()>& refresh_table,
@@ -50,17 +64,17 @@ void Forwarder::reroute(Neighbour& suspect, base::Instant now) {
         return next == nullptr || frame.body.size() >= FairQueue::large ||
                transmitter_.has_room(*next, planned[link]);
     };
-    const auto has_sound_route = [&](const envelope::Frame& frame) {
+    const auto has_better_way = [&](const envelope::Frame& frame) {
         const MachineEntry* machine = table().machine(frame.pin);
-        if (machine != nullptr && machine->is_sound()) {
-            return machine->next != suspect.id &&
-                   (suspect.kind == LinkKind::ordinary || frame.pin != suspect.machine) &&
-                   fits(frame, machine->next);
-        }
         Transit transit = returned_transit(frame, now);
-        return has_sound_instance(transit, now);
+        if (machine == nullptr || !machine->is_sound()) {
+            return goes_back(transit, machine, now);
+        }
+        return machine->next != suspect.id &&
+               (suspect.kind == LinkKind::ordinary || frame.pin != suspect.machine) &&
+               !must_not_repeat(transit) && fits(frame, machine->next);
     };
-    send_again(suspect.take_back(has_sound_route), suspect, now);
+    send_again(suspect.take_back(has_better_way), suspect, now);
 }
 
 bool Forwarder::pass_on_stranded(base::Instant now) {
@@ -116,33 +130,32 @@ void Forwarder::refuse_unacknowledged(base::Instant now) {
     delivery_.write_reports(now);
 }
 
-// True if binding the envelope again would lead it around all suspect links.
-bool Forwarder::has_sound_instance(Transit& transit, base::Instant now) {
-    if (!transit.reroutable() || transit.hops <= 2 || transit.parse() != nullptr) {
+// True if an envelope of a flow has got no further than here, and its first router has a better use
+// for it: another instance has a sound route, or the router that knew the flow was killed meanwhile.
+bool Forwarder::goes_back(Transit& transit, const MachineEntry* machine, base::Instant now) {
+    const bool is_sound = machine != nullptr && machine->is_sound();
+    if ((is_sound && !transit.has_left && transit.arrived == now) ||
+        transit.is_possible_duplicate() || !envelope::has_flow_tag(transit.body) ||
+        transit.parse() != nullptr || !envelope::probed_address(transit.view).empty()) {
         return false;
     }
-    const Decision decision =
-        decider(transit.view, now)
-            .among_machines(find(transit), transit.view.destination, false, 0);
-    // Two neighbours that each know of another suspect link would hand it back and forth until its
-    // hops are used up. So it goes back only while half of them are left.
-    const Connection* from = connections_.find(transit.from);
-    if (from != nullptr && decision.outcome == Decision::Outcome::forwarded &&
-        from->neighbour == decision.link && transit.hops <= options_.hop_limit / 2) {
+    // Further on, the first router can't rule out that a relay has made a copy.
+    const std::string_view first = envelope::split_address(transit.view.source).machine;
+    if (first != options_.machine && neighbours_.to(first) == nullptr) {
         return false;
     }
-    return decision.outcome == Decision::Outcome::delivered ||
-           (decision.outcome == Decision::Outcome::forwarded && decision.machine->is_sound());
+    if (is_sound) {
+        const auto opened_to =
+            static_cast<std::uint16_t>(envelope::read_flow_tag(transit.body)->tag.flow);
+        return machine->catalog != nullptr && machine->catalog->continues == 0 &&
+               opened_to != static_cast<std::uint16_t>(machine->incarnation());
+    }
+    const Destination to = destinations_.look_up(transit.view.destination);
+    return to.address.machine.empty() && to.service != nullptr && to.service->has_sound;
 }
 
 void Forwarder::send_again(const std::vector<OwnedEnvelope>& envelopes, const Neighbour& from,
                            base::Instant now) {
-    for (const OwnedEnvelope& envelope : envelopes) {
-        if (!envelope::has_flow_tag(envelope.frame().body)) {  // a flow delivers no copy
-            copies_.on_taken_back(returned_transit(envelope.frame(), now), now);
-        }
-    }
-    copies_.send_notices(now);
     // A router that stops retracts its routes before its links end, so later envelopes may wait already.
     const std::size_t later = waiting_.size();
     for (const OwnedEnvelope& envelope : envelopes) {
@@ -156,8 +169,15 @@ void Forwarder::send_again(const std::vector<OwnedEnvelope>& envelopes, const Ne
             transit.is_protected = true;
             --transit.hops;  // so tunnels that keep breaking don't repeat it for ever
         }
-        follow_pin(transit, Refusal::link_lost, "the link broke before the next router had it",
-                   now);
+        if (const auto tagged = transit.is_possible_duplicate()
+                                    ? envelope::read_flow_tag(transit.body)
+                                    : std::nullopt) {
+            delivery_.outflows().on_copied(tagged->tag);
+        }
+        constexpr std::string_view why =
+            "the link broke before the next router had acknowledged it";
+        must_not_repeat(transit) ? refuser_.refuse(transit, Refusal::link_lost, why, now)
+                                 : follow_pin(transit, Refusal::link_lost, why, now);
     }
     waiting_.move_to_front(later);
 }

@@ -14,11 +14,6 @@ namespace {
 constexpr std::size_t shared_copy_size_min = std::size_t{16} << 10U;
 constexpr std::string_view no_room_for_copies = "too many messages wait for their receipts";
 
-KeptMessage kept_of(const Transit& transit) {
-    return {transit.delivery.order, transit.delivery.report_to,
-            static_cast<std::uint8_t>(transit.flags & ~flag::reroutable), transit.hops};
-}
-
 }  // namespace
 
 // The receiver doesn't see the link, because it names a flow of the hairpin's sender.
@@ -38,10 +33,12 @@ void Forwarder::take_answer_link(const Connection& from, Transit& answer,
 bool Forwarder::offer_to_farm(Transit& transit, const Destination& to, const Decision& decision,
                               base::Instant now) {
     const DeliveryMark mark = transit.delivery;
+    const Sort sort = std::exchange(transit.sort, Sort::other);
     const bool has_arrived = mark.report_to.kind == ReportTo::Kind::flow;
     transit.delivery = {.report_to = has_arrived ? ReportTo{} : mark.report_to};
     const bool is_taken = calls_.farm().take_request(transit, to, decision, now);
     transit.delivery = mark;
+    transit.sort = sort;
     return is_taken;
 }
 
@@ -86,21 +83,22 @@ Forwarder::Sending Forwarder::send_in_flow(Transit& transit, Neighbour& next,
         base::append(copy, transit.body);
         tagged = copy;
     }
-    // Only the first router may choose again, and the tag has the duplicate mark.
-    header.flags &= static_cast<std::uint8_t>(
-        ~(flag::reroutable | flag::returnable | flag::possible_duplicate));
+    header.flags &= static_cast<std::uint8_t>(~flag::possible_duplicate);  // the tag has that mark
     const base::ByteView body = std::exchange(transit.body, tagged);
     const auto* owner = std::exchange(transit.owner, shared != nullptr ? &shared : nullptr);
-    const bool is_sent = transmitter_.send(next, header, transit, table(), now);
+    const bool is_sent = transmitter_.send(next, header, transit, now);
     transit.body = body;
     transit.owner = owner;
     if (!is_sent) {
         return Sending::no_room;
     }
     if (shared != nullptr) {
-        outflows.keep_shared(*flow, kept_of(transit), std::move(shared), body.size(), now);
+        outflows.keep_shared(*flow, kept_of(transit, now), std::move(shared), body.size(), now);
     } else {
-        outflows.keep(*flow, kept_of(transit), {}, body, now);
+        outflows.keep(*flow, kept_of(transit, now), {}, body, now);
+    }
+    if (transit.sort == Sort::request) {
+        calls_.log().on_sent(transit.view, transit.view.source, transit.is_protected);
     }
     transit.delivery.report_to = {};
     return Sending::sent;
@@ -110,12 +108,10 @@ Forwarder::Sending Forwarder::send_in_flow(Transit& transit, Neighbour& next,
 
 void Forwarder::from_flow(Transit& transit, const envelope::TaggedBody& tagged, base::Instant now) {
     Inflows& inflows = delivery_.inflows();
-    const envelope::ErrorFields error = transit.view.error.empty()
-                                            ? envelope::ErrorFields{}
-                                            : envelope::read_error(transit.view.error);
-    const bool is_probe = error.code == envelope::notice::probe && transit.view.in_reply_to.empty();
+    const std::string probed = envelope::probed_address(transit.view);
+    const bool is_probe = !probed.empty();
     Inflow* flow = inflows.flow_of(tagged.tag, transit.view.source,
-                                   is_probe ? error.destination : transit.view.destination,
+                                   is_probe ? probed : transit.view.destination,
                                    transit.trust == Trust::tunnel, now);
     if (flow == nullptr) {
         return refuser_.drop(Refusal::overloaded);
@@ -126,7 +122,7 @@ void Forwarder::from_flow(Transit& transit, const envelope::TaggedBody& tagged, 
                          envelope::read_probe(transit.view.data).value_or(envelope::Probe{}), now);
         return conclude_own(transit, "router", {}, now);
     }
-    if (!inflows.admit(*flow, tagged.tag, now)) {
+    if (!inflows.admit(*flow, tagged.tag, transit.is_possible_duplicate(), now)) {
         return refuser_.drop(flow->closed != nullptr ? refusal_of(flow->closed->code)
                                                      : Refusal::link_lost);
     }
@@ -137,9 +133,23 @@ void Forwarder::from_flow(Transit& transit, const envelope::TaggedBody& tagged, 
     transit.flags |= tagged.tag.is_duplicate ? flag::possible_duplicate : std::uint8_t{0};
     const ReportTo arrival{flow->id, tagged.tag.number, ReportTo::Kind::flow};
     transit.delivery.report_to = arrival;
-    if (parse(transit, now) && pass(transit, addresses_.check_answer_address(transit), now)) {
-        deliver_here(transit, now);
+    if (!parse(transit, now) || !pass(transit, addresses_.check_answer_address(transit), now)) {
+        return;
     }
+    // Its first router is about to get the same rules, and will then send it through a tunnel.
+    if (transit.trust == Trust::link && access_.has_newer_rules(flow->began_at)) {
+        if (const Refused why = access_.apply_rules(transit, find(transit), {})) {
+            inflows.refuse_rest(flow->id, {"forbidden", why->text, options_.machine, {}}, false,
+                                now);
+            return refuser_.drop(Refusal::forbidden);
+        }
+    }
+    transit.sort = sort_of(transit.view, false);
+    if (transit.sort == Sort::event) {  // it may wait here, and each copy has an error of its own
+        transit.delivery.report_to = {};
+        inflows.on_passing(*flow, now);
+    }
+    deliver_here(transit, now);
     if (flow->is_deciding) {  // the farm or this router itself has taken it
         delivery_.settle(arrival, {}, now);
     }
@@ -161,9 +171,16 @@ std::uint8_t Forwarder::note_in_flow(Transit& transit, Outflow* local, Connectio
     if (local == nullptr) {
         Inflow* flow =
             delivery_.inflows().find(std::exchange(transit.delivery.report_to, {}).party);
+        if (!Delivery::follows_handler(transit.view, service)) {
+            delivery_.inflows().on_passing(*flow, now);
+            return 0;
+        }
         return delivery_.inflows().on_delivering(*flow, to, service.name, wants_answer, now);
     }
-    delivery_.outflows().keep(*local, kept_of(transit), {}, transit.body, now);
+    delivery_.outflows().keep(*local, kept_of(transit, now), {}, transit.body, now);
+    if (transit.sort == Sort::request) {
+        calls_.log().on_sent(transit.view, transit.view.source, true);
+    }
     transit.delivery.report_to = {};
     return delivery_.on_delivering_here(*local, to, service.name, wants_answer, now);
 }

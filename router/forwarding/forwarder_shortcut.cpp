@@ -215,7 +215,7 @@ inline Connection* Forwarder::taker_for(const Destinations::Slot& to, bool has_p
                           : connections_.has_renamed_clients() ? terminal_of(connections_, to)
                                                                : to.client;
     Connection* taker = connections_.find(id);
-    return taker == nullptr || taker->unhealthy || !duplicates_.empty() ||
+    return taker == nullptr || taker->unhealthy ||
                    (!has_instance &&
                     !base::is_same_text(taker->client, {to.text.data(), to.service_size}))
                ? nullptr
@@ -227,7 +227,8 @@ inline bool Forwarder::deliver_quickly(Shortcut frame, const envelope::EnvelopeV
                                        const Destinations::Slot& to, Connection& taker,
                                        base::Instant now) {
     const bool is_in_flow = frame.inflow != nullptr || frame.outflow != nullptr;
-    if (!transmitter_.has_room(taker, frame.size() + (is_in_flow ? flow_start_size_max : 0))) {
+    if (!transmitter_.has_room(taker, frame.size() + (is_in_flow ? flow_start_size_max : 0)) ||
+        (!view.in_reply_to.empty() && calls_.log().may_repeat(view))) {
         return false;
     }
     const std::string_view source = view.source.empty() ? frame.added_source : view.source;
@@ -244,13 +245,18 @@ inline bool Forwarder::deliver_quickly(Shortcut frame, const envelope::EnvelopeV
                             frame.head.size() + frame.rest.size(), now);
     }
     if (frame.inflow != nullptr) {
-        delivery_.inflows().admit(*frame.inflow, *arriving_, now);
-        frame.header.flags |= delivery_.inflows().on_delivering(
-            *frame.inflow, taker, to.service->name, Delivery::wants_answer(view), now);
+        delivery_.inflows().admit(*frame.inflow, *arriving_, false, now);
+        if (Delivery::follows_handler(view, *to.service)) {
+            frame.header.flags |= delivery_.inflows().on_delivering(
+                *frame.inflow, taker, to.service->name, Delivery::wants_answer(view), now);
+        } else {
+            delivery_.inflows().on_passing(*frame.inflow, now);
+        }
     } else if (frame.outflow != nullptr) {
-        delivery_.outflows().keep(*frame.outflow,
-                                  {delivery_.next_order(), frame.report_to, 0, frame.header.hops},
-                                  frame.head, frame.rest, now);
+        delivery_.outflows().keep(
+            *frame.outflow,
+            {delivery_.next_order(), frame.report_to, 0, frame.header.hops, 0, 0, now}, frame.head,
+            frame.rest, now);
         frame.header.flags |= delivery_.on_delivering_here(*frame.outflow, taker, to.service->name,
                                                            Delivery::wants_answer(view), now);
     }
@@ -258,6 +264,9 @@ inline bool Forwarder::deliver_quickly(Shortcut frame, const envelope::EnvelopeV
     connections_.list_for_write(taker);
     taker.forwarding.last_envelope = now;
     taker.forwarding.open_requests.on_delivered(view);
+    if (!view.in_reply_to.empty()) {
+        calls_.log().on_ended(view.destination, view.in_reply_to);
+    }
     if (answer_watch_.watches(taker.terminal.id()) &&
         answer_watch_.is_way_back(source, view.destination)) {
         answer_watch_.on_delivered(with_source(view, source), now);
@@ -312,7 +321,6 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
         }
         machine = &table().machine_at(in_turn(to.service->nearest, to.service->turn));
     }
-    out.header.flags = is_bound ? envelope::flag::reroutable : 0;
     Connection* taker = machine->self ? taker_for(to, has_policy, is_bound ? 1 : 0) : nullptr;
     Way way{from, source, machine, taker,
             HasExtras && !state.protected_callers.empty() && view.is_answer() &&
@@ -322,18 +330,19 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
         return false;
     }
     out.report_to = Delivery::sender_of(from, frame.flags, state.envelopes_in + 1);
-    const bool is_message = Delivery::is_message(with_source(view, source), out.report_to.is_set());
-    if (is_message) {
+    const Sort sort = sort_of(with_source(view, source), out.report_to.is_set());
+    const bool is_message = sort == Sort::message;
+    if (sort != Sort::other) {
         const bool has_flow =
-            taker != nullptr ? taker->forwarding.flows.is_on : machine->takes_flows();
+            taker != nullptr ? is_message && taker->forwarding.flows.is_on : machine->takes_flows();
         Lanes& lanes = delivery_.lanes();
         const Lane* lane = lanes.is_clear() ? nullptr : lanes.find(source, view.destination);
         if (has_flow) {
-            out.outflow =
-                delivery_.outflows().current(source, view.destination, *machine, way.is_protected);
+            out.outflow = delivery_.outflows().current(source, view.destination, *machine,
+                                                       way.is_protected, is_message);
         }
         if ((lane != nullptr && lanes.is_stopped(*lane)) || to.service == nullptr ||
-            (has_flow && out.outflow == nullptr)) {
+            (has_flow ? out.outflow == nullptr : !is_message && to.service->policy->reruns > 0)) {
             return false;
         }
     }
@@ -349,10 +358,8 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
 #else
         Neighbour* next = paths_.for_shortcut(*machine, way.is_protected);
 #endif
-        const bool is_returnable = way.is_protected && is_bound && out.outflow == nullptr &&
-                                   to.service->is_on_several_machines();
         if (way.is_protected && next != nullptr) {
-            out.header.flags |= next->protection(is_returnable);
+            out.header.flags |= next->protection();
         }
         Shortcut sent = out;
         if (out.outflow != nullptr) {
@@ -361,16 +368,19 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
             tagged_.assign(prefix.bytes().begin(), prefix.bytes().end());
             base::append(tagged_, out.head);
             sent.head = tagged_;
-            sent.header.flags &= static_cast<std::uint8_t>(~envelope::flag::reroutable);
         }
         if (!forward_quickly(sent, *machine, next, now)) {
             return false;
         }
         if (out.outflow != nullptr) {
             delivery_.outflows().keep(*out.outflow,
-                                      {delivery_.next_order(), out.report_to, 0, out.header.hops},
+                                      {is_message ? delivery_.next_order() : 0, out.report_to, 0,
+                                       out.header.hops, 0, 0, now},
                                       out.head, out.rest, now);
-            if (!has_policy && !out.head.empty() &&
+            if (!is_message) {
+                calls_.log().on_sent(view, source, way.is_protected);
+            }
+            if (is_message && !has_policy && !out.head.empty() &&
                 (!is_bound || to.service->nearest.size() == 1) &&
                 MessageRun::can_begin(frame, view)) {
                 run_.begin(frame, frame.body.size() - view.data.size());
@@ -381,11 +391,6 @@ inline bool Forwarder::shortcut_from_service(Connection& from, const envelope::F
                 run_.next = next;
                 run_.is_bound = is_bound;
             }
-        }
-        if (is_returnable) {
-            calls_.keep_copy(
-                SentCopies::State::of_protected(from.terminal.id(), out.header.hops, now),
-                machine->name, out.head, out.rest, now);
         }
         if (is_bound && !has_policy) {
             ++to.service->turn;
@@ -438,10 +443,11 @@ inline bool Forwarder::shortcut_to_here(const Connection& from, const envelope::
         note_passed(from, with_source(view, view.source), to, now);
     }
     passage_.count_hops(options_.hop_limit, frame.hops);
-    if (out.inflow != nullptr && !has_policy && to.service->here.size() == 1 &&
-        taker->forwarding.flows.is_on && taker->forwarding.backlog.is_reported &&
-        out.inflow->services.size() == 1 && !taker->forwarding.has_called_protected &&
-        !answer_watch_.watches(taker->terminal.id()) && MessageRun::can_begin(frame, view)) {
+    if (out.inflow != nullptr && view.timeout_at == 0 && !has_policy &&
+        to.service->here.size() == 1 && taker->forwarding.flows.is_on &&
+        taker->forwarding.backlog.is_reported && out.inflow->services.size() == 1 &&
+        !taker->forwarding.has_called_protected && !answer_watch_.watches(taker->terminal.id()) &&
+        MessageRun::can_begin(frame, view)) {
         run_.begin(*arriving_frame_, arriving_frame_->body.size() - view.data.size());
         envelope::set_flow_number(run_.head.data(), out.inflow->next);
         run_.header = out.header;
@@ -471,10 +477,11 @@ inline bool Forwarder::continue_outflow(Connection& from, const envelope::Frame&
         !forward_quickly({run_.header, tagged_, rest}, *run_.machine, next, now)) {
         return false;
     }
-    delivery_.outflows().keep(flow,
-                              {delivery_.next_order(),
-                               Delivery::sender_of(from, frame.flags, count), 0, run_.header.hops},
-                              source_head_, rest, now);
+    delivery_.outflows().keep(
+        flow,
+        {delivery_.next_order(), Delivery::sender_of(from, frame.flags, count), 0, run_.header.hops,
+         0, 0, now},
+        source_head_, rest, now);
     run_.service->turn += run_.is_bound ? 1 : 0;
     return true;
 }

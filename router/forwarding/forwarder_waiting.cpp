@@ -50,32 +50,15 @@ bool Forwarder::wait_for_return(Transit& transit, Refusal refusal, base::Instant
     return is_expected;
 }
 
-// After a restart, a machine has a route before its services are up. The envelopes that this relay
-// has unbound meanwhile wait for the service, so a later one must not follow its pin past them.
-bool Forwarder::wait_behind_rebound(Transit& transit, base::Instant now) {
-    const MachineEntry* machine = table().machine(transit.pin);
-    if (!transit.reroutable() || machine == nullptr || !machine->reachable() ||
-        transit.parse() != nullptr) {
-        return false;
-    }
-    const auto is_earlier = [&transit](const WaitingQueue::Entry& entry) {
-        return entry.transit.origin == Origin::self && entry.pin == transit.pin &&
-               entry.view().destination == transit.view.destination;
-    };
-    const ServiceEntry* service = destinations_.find(transit.view.destination).service;
-    return (service == nullptr || service->reachable.empty()) &&
-           std::ranges::any_of(waiting_.entries(), is_earlier) &&
-           wait_for_return(transit, Refusal::no_instance, now);
-}
-
 // Programs confirm their messages with a request, so that must not overtake them after a restart.
 bool Forwarder::wait_behind_messages(Transit& transit, const Decision& decision,
                                      base::Instant now) {
     const envelope::EnvelopeView& view = transit.view;
     const bool can_go = decision.outcome == Decision::Outcome::delivered ||
                         decision.outcome == Decision::Outcome::forwarded;
-    if (!can_go || transit.delivery.order != 0 || transit.origin != Origin::service ||
-        transit.is_job() || !delivery_.lanes().is_catching_up(view.source, view.destination) ||
+    if (!can_go || transit.delivery.order != 0 || transit.delivery.was_released ||
+        transit.origin != Origin::service || transit.is_job() ||
+        !delivery_.lanes().is_catching_up(view.source, view.destination) ||
         availability_.pool_policy(envelope::split_address(view.destination).service) != nullptr) {
         return false;
     }
@@ -124,10 +107,13 @@ void Forwarder::bind_waiting(WaitingQueue::Entry& entry, base::Instant now) {
     entry.transit.flow.has_had_room = true;
     Transit& transit = entry.ready(now);
     end_wait(transit.arrived, now, [&] {
+        if (transit.delivery.was_released && transit.lack == Lack::turn) {
+            transit.expires = base::never;
+        }
         if (parse(transit, now) && somebody_waits(transit, now)) {
             if (transit.listener != 0) {
                 copy_to_returning(transit, now);
-            } else if (transit.origin == Origin::router || transit.is_copy_for_one_machine()) {
+            } else if (transit.origin == Origin::router) {
                 from_router(transit, now);
             } else {
                 bind(transit, now);
@@ -256,7 +242,6 @@ void Forwarder::send_job(Transit& job, const MachineEntry& machine, TerminalId w
             decision.machine = job.origin == Origin::router ? nullptr : &machine;
         }
         job.expires = base::never;
-        job.flags &= static_cast<std::uint8_t>(~envelope::flag::reroutable);
         carry_out(job, to, decision, now);
     });
 }
@@ -348,17 +333,6 @@ void Forwarder::ask_for_work(TerminalId id, base::Instant now) {
         envelope::Packer(nil).nil();
         client->terminal.send_control(envelope::Kind::work, nil, now);
         connections_.list_for_write(*client);
-    }
-}
-
-void Forwarder::send_elsewhere(Transit& transit, std::string_view machine, base::Instant now) {
-    if (somebody_waits(transit, now)) {
-        const Destination to = find(transit);
-        const Decider others = decider(transit.view, now).without(table().machine(machine));
-        const Decision decision = others.among_machines(to, transit.view.destination, false, 0);
-        if (!calls_.farm().take_request(transit, to, decision, now)) {
-            carry_out(transit, to, decision, now);
-        }
     }
 }
 

@@ -30,8 +30,6 @@ void OwnServices::take_notice(const Transit& transit, base::Instant now) {
             return calls_.take_cancellation(transit, error.destination, now);
         case request:
             return calls_.take_request_notice(transit, error, now);
-        case copies:
-            return copies_.take_notice(transit.view, now);
         case flow:
             return delivery_.on_receipt(transit, now);
         case direct_link:

@@ -9,7 +9,6 @@
 #include <utility>
 
 #include "router/calls/calls.h"
-#include "router/forwarding/copied_requests.h"
 #include "router/forwarding/paths.h"
 
 namespace jetway::router {
@@ -31,13 +30,11 @@ public:
         const Transit& transit, const std::string& service, std::string_view owner)>;
 
     // The references must outlive this object.
-    OwnServices(const Options& options, ConnectionTable& connections, Paths& paths,
-                CopiedRequests& copies, Calls& calls, Delivery& delivery, Calls::Outlet& outlet,
-                OnRequest on_request)
+    OwnServices(const Options& options, ConnectionTable& connections, Paths& paths, Calls& calls,
+                Delivery& delivery, Calls::Outlet& outlet, OnRequest on_request)
         : options_(options),
           connections_(connections),
           paths_(paths),
-          copies_(copies),
           calls_(calls),
           delivery_(delivery),
           outlet_(outlet),
@@ -58,7 +55,6 @@ private:
     const Options& options_;
     ConnectionTable& connections_;
     Paths& paths_;
-    CopiedRequests& copies_;
     Calls& calls_;
     Delivery& delivery_;
     Calls::Outlet& outlet_;

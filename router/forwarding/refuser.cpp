@@ -72,34 +72,13 @@ std::string_view Refuser::error_address(const Transit& transit, Refusal refusal,
     return to;
 }
 
-bool Refuser::admit_copy(envelope::ErrorFields& error) {
-    if (error.has_begun || error.code == "link-lost" || error.code == "timeout") {
-        return false;
-    }
-    error.has_begun = !says_not_arrived(error.code);
-    error.code = error.has_begun ? error.code : "link-lost";
+void Refuser::admit_copy(envelope::ErrorFields& error) {
     error.is_not_run = false;
-    error.message += "; a copy took another route, and may have arrived";
-    return true;
-}
-
-void Refuser::say_whether_run(const Transit& transit, envelope::ErrorFields& error,
-                              base::Instant now) {
-#ifdef JETWAY_WITHOUT_DOUBT  // a test build with this bug: the simulator must find it
-    if (transit.has_left) {
-        error.is_not_run = true;
-        return;
+    if (!error.has_begun && error.code != "link-lost" && error.code != "timeout") {
+        error.has_begun = !says_not_arrived(error.code);
+        error.code = error.has_begun ? error.code : "link-lost";
+        error.message += "; an earlier attempt may have arrived";
     }
-#endif
-    const envelope::EnvelopeView& view = transit.view;
-    if (transit.is_possible_duplicate() ||
-        (transit.has_travelled() &&
-         (duplicates_.has_seen_copy(view, now) ||
-          copies_.contains({receiver_of_errors(view), view.answer_id()}, now)))) {
-        admit_copy(error);
-        return;
-    }
-    error.is_not_run = transit.is_unseen() && error.code != "link-lost";
 }
 
 void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, base::Reason why,
@@ -111,7 +90,8 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, base::Reas
     }
     // If the envelope was taken back from a dead link, it may have arrived. So don't tell the
     // sender that it hasn't.
-    if (transit.is_possible_duplicate() && says_not_arrived(refusal_code(refusal))) {
+    if (transit.is_possible_duplicate() && transit.delivery.reruns == 0 &&
+        says_not_arrived(refusal_code(refusal))) {
         why =
             refusal == Refusal::hop_limit
                 ? "the link it was sent on died, and within the hop limit no other way leads "
@@ -157,7 +137,10 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, base::Reas
         .at = std::string(at),
         .destination = std::string(base::utf8_prefix(view.destination, envelope::max_address)),
         .cause = std::string(why.cause)};
-    say_whether_run(transit, error, now);
+    error.is_not_run = transit.is_unseen() && error.code != "link-lost";
+    if (transit.is_possible_duplicate()) {
+        admit_copy(error);
+    }
     if (!is_job && (refusal == Refusal::no_route || refusal == Refusal::no_instance)) {
         delivery_.suggest_wait(transit, error);
     }

@@ -3,7 +3,7 @@
 //
 // Promises: no error answers another error, goes where the access rules forbid, or exceeds
 // limits.errors. An error has `notRun` only if the envelope has never left this router, or is a job
-// that no worker has begun, or a message that its flow has released. Further on, any earlier router may send a copy elsewhere, even afterwards.
+// that no worker has begun, or its flow has released it.
 // If a hairpin's receiver can't be reached either, its sender gets the error, too.
 // Left to Forwarder: deciding what is refused, and finding the way of the error envelope.
 #pragma once
@@ -14,7 +14,6 @@
 
 #include "router/calls/calls.h"
 #include "router/forwarding/access_check.h"
-#include "router/forwarding/copied_requests.h"
 #include "router/forwarding/refusals.h"
 #include "router/table/reachability.h"
 
@@ -28,22 +27,20 @@ public:
 
     // All of these must outlive this object.
     Refuser(const Options& options, ConnectionTable& connections, AccessCheck& access, Calls& calls,
-            const Reachability& machines, DuplicateWatch& duplicates, CopiedRequests& copies,
-            Counters& counters, Delivery& delivery, Calls::Outlet& outlet, IsReachable is_reachable)
+            const Reachability& machines, Counters& counters, Delivery& delivery,
+            Calls::Outlet& outlet, IsReachable is_reachable)
         : options_(options),
           connections_(connections),
           access_(access),
           calls_(calls),
           machines_(machines),
-          duplicates_(duplicates),
-          copies_(copies),
           counters_(counters),
           delivery_(delivery),
           outlet_(outlet),
           is_reachable_(std::move(is_reachable)) {}
 
-    // Makes an error say that a copy may have run. Returns false if it never denied that.
-    static bool admit_copy(envelope::ErrorFields& error);
+    // Makes an error say that another attempt may have run.
+    static void admit_copy(envelope::ErrorFields& error);
     // With `echo`, the sender wants no answer, but may still hear of a refusal.
     static std::string_view receiver_of_errors(const envelope::EnvelopeView& view) {
         return view.reply_to == "echo" ? view.source : view.answer_to();
@@ -90,7 +87,6 @@ private:
                     bool may_tell_sender, base::Instant now);
     std::string_view error_address(const Transit& transit, Refusal refusal, Ground ground,
                                    base::Instant now);
-    void say_whether_run(const Transit& transit, envelope::ErrorFields& error, base::Instant now);
     void tell_sender(const Transit& hairpin, const envelope::ErrorFields& error, base::Instant now);
     bool may_answer(const Transit& transit, base::Instant now);
 
@@ -99,8 +95,6 @@ private:
     AccessCheck& access_;
     Calls& calls_;
     const Reachability& machines_;
-    DuplicateWatch& duplicates_;
-    CopiedRequests& copies_;
     Counters& counters_;
     Delivery& delivery_;
     Calls::Outlet& outlet_;

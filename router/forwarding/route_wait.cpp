@@ -51,6 +51,9 @@ void RouteWait::restore(const LeftEnvelope& envelope, base::Instant now) {
     transit.job.role = envelope.job != 0 ? JobRole::owned : JobRole::none;
     transit.job.id = envelope.job;
     transit.delivery = envelope.delivery;
+    if (envelope.job == 0 && transit.parse() == nullptr) {
+        transit.sort = sort_of(transit.view, envelope.delivery.order != 0);
+    }
     transit.has_left = envelope.job == 0;  // the previous router may have sent it
     queue_.add(transit, SIZE_MAX, now);
 }

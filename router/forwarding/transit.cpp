@@ -119,7 +119,6 @@ Transit returned_transit(const envelope::Frame& frame, base::Instant now) {
     transit.has_left = true;
     // Only this router's own envelopes leave with that flag.
     transit.is_protected = (frame.flags & envelope::flag::is_protected) != 0;
-    transit.is_returnable = (frame.flags & envelope::flag::returnable) != 0;
     transit.trust = transit.is_protected ? Trust::local : Trust::link;
     transit.flags = frame.flags & envelope::flag::all;
     transit.hops = static_cast<std::uint8_t>(frame.hops + 1);  // as before it was sent

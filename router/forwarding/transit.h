@@ -27,6 +27,25 @@ enum class Origin { service, router, self };
 // of a tunnel, or nobody.
 enum class Trust : std::uint8_t { local, tunnel, link };
 
+// What an envelope is to flows. Only its first and its last router know that.
+enum class Sort : std::uint8_t {
+    other,    // it enters none: it is a job, is traced, or goes to a client or to a router
+    message,  // or a hairpin, or its answer: it keeps its order, and is settled by its handler
+    request,  // it is settled when its program has it, and never waits behind others
+    event,    // the same, for each machine of `service@*` and `service@**`
+};
+
+// `has_report`: its sender wants to hear its fate.
+inline Sort sort_of(const envelope::EnvelopeView& view, bool has_report) {
+    const bool is_message = view.timeout_at == 0 && view.stream.empty() &&
+                            (has_report || view.id.empty() || view.is_answer() ||
+                             (!view.reply_to.empty() && view.reply_to != view.source));
+    return envelope::reserved_name(envelope::split_address(view.destination).service) ? Sort::other
+           : view.destination.ends_with('*')                                          ? Sort::event
+           : is_message ? Sort::message
+                        : Sort::request;
+}
+
 // The farm handles an envelope and its refusal according to this role.
 enum class JobRole : std::uint8_t {
     none,
@@ -65,7 +84,7 @@ enum class Lack : std::uint8_t {
     route,
     instance,
     listed_instance,
-    turn,  // behind its sender's messages; it then goes on without an error
+    turn,  // behind its sender's messages, or before another try; it then goes on without an error
 };
 
 // The views point into the frame, which its reader owns.
@@ -84,9 +103,10 @@ struct Transit {
     bool has_headroom = false;  // see Frame
     Trust trust = Trust::local;
     bool is_protected = false;   // it travels only through a tunnel
-    bool is_returnable = false;  // if it is protected, its first router keeps a copy
+    bool is_returnable = false;  // see envelope::flag::returnable
     bool redirected = false;     // a rule has sent it to another service
     bool has_left = false;       // this router has sent it to another one before
+    Sort sort = Sort::other;
     Lack lack = Lack::route;
     FlowMark flow{};
     JobMark job{};

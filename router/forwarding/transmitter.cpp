@@ -6,18 +6,16 @@ namespace jetway::router {
 
 namespace {
 
-// A capability or a rule can lead to any service, so such an envelope may overtake none.
-FlowKey flow_of(Transit& transit, const RouteTable& table) {
+// A probe stays behind the messages of its flow.
+FlowKey flow_of(Transit& transit) {
     if (transit.parse() != nullptr) {
         return {};
     }
     const std::hash<std::string_view> hash;
-    const std::string_view name = envelope::split_address(transit.view.destination).service;
-    const ServiceEntry* service = table.service(name);
-    const bool is_indirect =
-        name.starts_with('?') || (service != nullptr && !service->policy->rules.empty());
+    const std::string_view to = transit.view.destination;
+    const std::string probed = to.starts_with('?') ? envelope::probed_address(transit.view) : "";
     return {.sender = hash(transit.view.source) * 31 + hash(transit.pin),
-            .service = is_indirect ? FlowKey::any_service : hash(name)};
+            .service = hash(envelope::split_address(probed.empty() ? to : probed).service)};
 }
 
 }  // namespace
@@ -28,7 +26,7 @@ FlowKey flow_of(Transit& transit, const RouteTable& table) {
                                                            const Transit& transit, std::size_t size,
                                                            base::Instant now) {
     terminal::LinkSession& session = to.session;
-    if (kept(to) + size > options_.unacknowledged && kept(to) != 0) {
+    if (kept(to) + size > options_.unacknowledged + reserve_for(to, size) && kept(to) != 0) {
         return false;
     }
     Connection* carrier = carrier_of(to);
@@ -47,31 +45,31 @@ FlowKey flow_of(Transit& transit, const RouteTable& table) {
 }
 
 bool Transmitter::send(Neighbour& to, const envelope::Header& header, Transit& transit,
-                       const RouteTable& table, base::Instant now) {
+                       base::Instant now) {
     const std::size_t size = envelope::header_size + header.pin.size() + transit.body.size();
     if ((size >= FairQueue::large || to.fair_queue.has_flows() ||
          !to.fair_queue.may_bypass(to.session)) &&
         to.session.has_pieces()) {
-        return send_in_turn(to, header, transit, table, size, now);
+        return send_in_turn(to, header, transit, size, now);
     }
     return send_whole(to, header, transit, size, now);
 }
 
 bool Transmitter::send_in_turn(Neighbour& to, const envelope::Header& header, Transit& transit,
-                               const RouteTable& table, std::size_t size, base::Instant now) {
+                               std::size_t size, base::Instant now) {
     FairQueue& queue = to.fair_queue;
     queue.bypass().begin_sample(to.session, now);
     if (queue.has_window_for(size) && send_whole(to, header, transit, size, now)) {
         queue.on_sent_whole(size, to.session);
         return true;
     }
-    const FlowKey key = flow_of(transit, table);
+    const FlowKey key = flow_of(transit);
     if (size < FairQueue::large && queue.may_bypass(to.session) && !queue.has_earlier(key)) {
         return send_whole(to, header, transit, size, now);
     }
-    const std::size_t largest = std::max(queue.largest(), size);
-    if (to.kept_bytes() + size > options_.unacknowledged + largest ||
-        queue.unsent_bytes() + size > 2 * options_.queue + largest) {
+    const std::size_t extra = std::max(queue.largest(), size) + reserve_for(to, size);
+    if (to.kept_bytes() + size > options_.unacknowledged + extra ||
+        queue.unsent_bytes() + size > 2 * options_.queue + extra) {
         return false;
     }
     const envelope::Frame frame{.flags = header.flags,

@@ -13,7 +13,6 @@
 #include "router/connections/connection.h"
 #include "router/forwarding/transit.h"
 #include "router/links/neighbour.h"
-#include "router/table/route_table.h"
 
 namespace jetway::router {
 
@@ -32,8 +31,7 @@ public:
         connections_.list_for_write(to);
         return true;
     }
-    bool send(Neighbour& to, const envelope::Header& header, Transit& transit,
-              const RouteTable& table, base::Instant now);
+    bool send(Neighbour& to, const envelope::Header& header, Transit& transit, base::Instant now);
 
     // The connection that takes a small frame for a link at once, without becoming congested. Or
     // nullptr.
@@ -66,9 +64,13 @@ public:
     bool congested(const Neighbour& to) const {
         return is_backed_up(to) || unsent(to) > options_.high_mark();
     }
-    // True if the sender of the envelope that was just queued has to hold.
+    // True if the sender of the envelope that was just queued has to hold. The large envelopes of
+    // others don't hold a sender that stays within its share.
     bool must_hold(const Neighbour& to, const Transit& transit) const {
-        return transit.flow.floods_link ? congested(to) : is_backed_up(to);
+        const std::size_t backlog = has_large(to) ? to.session.kept_bytes() : kept(to);
+        return transit.flow.floods_link
+                   ? congested(to)
+                   : backlog > options_.unacknowledged / 2 || queued(to) > options_.high_mark();
     }
     bool is_short(const Connection& to) const {
         return to.terminal.output().size() <= options_.low_mark();
@@ -87,6 +89,13 @@ private:
         return to.fair_queue.unsent_bytes() -
                std::min(to.fair_queue.unsent_bytes(), to.fair_queue.largest());
     }
+    bool has_large(const Neighbour& to) const {
+        return options_.large_frame_room(to.fair_queue.largest()) > 0;
+    }
+    // Only a large envelope can wait for room. So small ones keep some when large ones fill the link.
+    std::size_t reserve_for(const Neighbour& to, std::size_t size) const {
+        return has_large(to) && options_.large_frame_room(size) == 0 ? options_.queue : 0;
+    }
     // A direct link has its connection before it may send envelopes.
     Connection* carrier_of(const Neighbour& to) const {
         return to.is_opening ? nullptr : connections_.find(to.terminal);
@@ -102,7 +111,7 @@ private:
     bool send_whole(Neighbour& to, const envelope::Header& header, const Transit& transit,
                     std::size_t size, base::Instant now);
     bool send_in_turn(Neighbour& to, const envelope::Header& header, Transit& transit,
-                      const RouteTable& table, std::size_t size, base::Instant now);
+                      std::size_t size, base::Instant now);
 
     const terminal::Options& options_;
     ConnectionTable& connections_;

@@ -30,7 +30,6 @@ bool JobKeeper::on_tagged(Transit& transit, std::shared_ptr<base::Bytes>& body, 
     const std::optional<OutcomeTag> tag = read_outcome_tag(transit.body, transit.view);
     body = std::make_shared<base::Bytes>(without_tag(transit.body, transit.view));
     transit.set_body(body);
-    transit.flags &= static_cast<std::uint8_t>(~envelope::flag::reroutable);
     const envelope::AccessRules& access = peers_.options().access;
     if (ticket && ticket->is_open && !access.is_confined &&
         access.limits_of(envelope::split_address(transit.view.source).machine) == nullptr) {

@@ -33,19 +33,6 @@ envelope::Frame OwnedEnvelope::frame() const {
     return {.flags = flags, .hops = hops, .pin = pin, .body = body, .owner = &owner};
 }
 
-bool FairQueue::waits_for_other_flows(const FlowKey& key) const {
-    if (key.service != FlowKey::any_service) {
-        return false;
-    }
-    const auto next = flows_.upper_bound(key);
-    return next != flows_.end() && next->first.sender == key.sender;
-}
-
-bool FairQueue::has_earlier(const FlowKey& key) const {
-    return flows_.contains(key) || flows_.contains({.sender = key.sender}) ||
-           waits_for_other_flows(key);
-}
-
 bool FairQueue::has_window_for(std::size_t size) const {
     return !has_flows() && size <= whole_bytes_max && budget_.allows_more(in_flight_bytes_) &&
            in_flight_bytes_ + size <= budget_.bytes();
@@ -57,8 +44,7 @@ void FairQueue::on_sent_whole(std::size_t size, const terminal::LinkSession& ses
 }
 
 bool FairQueue::push(const FlowKey& key, const envelope::Frame& frame, std::size_t bytes) {
-    const FlowKey any{.sender = key.sender};
-    Flow& flow = flows_[flows_.contains(any) ? any : key];
+    Flow& flow = flows_[key];
     const std::size_t size = flow.waiting.emplace_back(frame).size();
     flow.bytes += size;
     unsent_bytes_ += size;
@@ -106,7 +92,7 @@ void FairQueue::send(terminal::Terminal& carrier, terminal::LinkSession& session
         Flow& flow = next->second;
         std::size_t size = 0;
         do {
-            size = send_next(next->first, flow, carrier, session, max_frame, batch_max, now);
+            size = send_next(flow, carrier, session, max_frame, batch_max, now);
             sent += size;
         } while (size > 0 && !flow.waiting.empty() &&
                  sent + flow.waiting.front().size() <= turn_end);
@@ -117,7 +103,7 @@ void FairQueue::send(terminal::Terminal& carrier, terminal::LinkSession& session
 }
 
 // Sends one piece, and returns its size. Returns 0 if the flow has to wait.
-std::size_t FairQueue::send_next(const FlowKey& key, Flow& flow, terminal::Terminal& carrier,
+std::size_t FairQueue::send_next(Flow& flow, terminal::Terminal& carrier,
                                  terminal::LinkSession& session, std::uint32_t max_frame,
                                  std::size_t batch_max, base::Instant now) {
     OwnedEnvelope& envelope = flow.waiting.front();
@@ -126,8 +112,7 @@ std::size_t FairQueue::send_next(const FlowKey& key, Flow& flow, terminal::Termi
     const bool is_whole =
         flow.sent == 0 &&
         envelope.size() <= std::min({budget_.bytes() / 4, whole_bytes_max, piece_max});
-    if (flow.sent == 0 &&
-        (waits_for_other_flows(key) || (!is_whole && !take_lane(flow, max_frame)))) {
+    if (flow.sent == 0 && !is_whole && !take_lane(flow, max_frame)) {
         return 0;
     }
     const std::size_t size = is_whole ? envelope.size()
@@ -214,21 +199,20 @@ void FairQueue::on_new_connection() {
     round_end_ = 0;
 }
 
-std::vector<OwnedEnvelope> FairQueue::take(const Filter& is_wanted) {
+std::vector<OwnedEnvelope> FairQueue::take(
+    const std::function<bool(const OwnedEnvelope&)>& is_wanted) {
     std::vector<OwnedEnvelope> taken;
     for (OwnedEnvelope& envelope : std::exchange(unacknowledged_, {})) {
-        if (is_wanted(envelope.frame())) {
+        if (is_wanted(envelope)) {
             taken.push_back(std::move(envelope));
         } else {
             unacknowledged_.push_back(std::move(envelope));
         }
     }
-    // Backwards, because a sender's flow to any service has its latest envelopes.
-    for (auto entry = flows_.rbegin(); entry != flows_.rend(); ++entry) {
-        Flow& flow = entry->second;
+    for (auto& [key, flow] : flows_) {
         std::deque<OwnedEnvelope> staying;
         for (OwnedEnvelope& envelope : flow.waiting) {
-            if (!is_wanted(envelope.frame())) {
+            if (!is_wanted(envelope)) {
                 staying.push_back(std::move(envelope));
                 continue;
             }

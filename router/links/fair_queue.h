@@ -31,11 +31,8 @@ namespace jetway::router {
 
 // The envelopes that must stay in order. Both members are hashes: a collision only joins two flows.
 struct FlowKey {
-    // This flow waits for the other ones of its sender, and takes all that sender's later envelopes.
-    static constexpr std::size_t any_service = 0;
-
     std::size_t sender = 0;  // with the machine that it sends to
-    std::size_t service = any_service;
+    std::size_t service = 0;
 
     friend auto operator<=>(const FlowKey&, const FlowKey&) = default;
 };
@@ -62,7 +59,7 @@ public:
 
     bool has_flows() const { return !flows_.empty(); }
     // True if an envelope of this flow has to wait behind another one.
-    bool has_earlier(const FlowKey& key) const;
+    bool has_earlier(const FlowKey& key) const { return flows_.contains(key); }
     bool may_bypass(const terminal::LinkSession& session) const {
         return session.kept_bytes() <= bypass_.bytes() + in_flight_bytes_ || !session.has_pieces();
     }
@@ -85,7 +82,7 @@ public:
 
     // Removes and returns the envelopes for which `is_wanted` is true, those of a flow in order.
     using Filter = std::function<bool(const envelope::Frame&)>;
-    std::vector<OwnedEnvelope> take(const Filter& is_wanted);
+    std::vector<OwnedEnvelope> take(const std::function<bool(const OwnedEnvelope&)>& is_wanted);
     // True if `is_wanted` is true for the next envelope of some flow.
     bool has_flow(const Filter& is_wanted) const {
         return std::ranges::any_of(
@@ -120,10 +117,8 @@ private:
     };
 
     bool fits_bypass() const;
-    bool waits_for_other_flows(const FlowKey& key) const;
-    std::size_t send_next(const FlowKey& key, Flow& flow, terminal::Terminal& carrier,
-                          terminal::LinkSession& session, std::uint32_t max_frame,
-                          std::size_t batch_max, base::Instant now);
+    std::size_t send_next(Flow& flow, terminal::Terminal& carrier, terminal::LinkSession& session,
+                          std::uint32_t max_frame, std::size_t batch_max, base::Instant now);
     bool take_lane(Flow& flow, std::uint32_t max_frame);
     void free_lane(Flow& flow);
     void forget(const OwnedEnvelope& envelope);

@@ -1,6 +1,7 @@
 #include "router/links/mesh_records.h"
 
 #include "envelope/digest.h"
+#include "envelope/release.h"
 #include "envelope/revocation_expiry.h"
 #include "router/forwarding/confinement.h"
 
@@ -115,6 +116,16 @@ void MeshRecords::reconfigure(base::Instant now) {
     for (const gossip::Gossip::MachineView& view : gossip_.machines()) {
         on_machine_changed(std::string(view.machine), now);
     }
+}
+
+std::string MeshRecords::machine_of_oldest_release() const {
+    for (const gossip::Gossip::MachineView& one :
+         gossip_.machines(gossip::RouteOrder::selected_first)) {
+        if (one.catalog != nullptr && one.catalog->release == envelope::oldest_release) {
+            return std::string(one.machine);
+        }
+    }
+    return std::string(roster_.missing_with(envelope::oldest_release));
 }
 
 // --- Policies

@@ -76,6 +76,8 @@ public:
 
     const NewestDocument& document() const { return document_; }
     const Roster& roster() const { return roster_; }
+    // Another machine that runs envelope::oldest_release, or did so when it left. It may be empty.
+    std::string machine_of_oldest_release() const;
     bool keeps_members() const {
         return of_.options.keeps_members && of_.options.deployed == nullptr;
     }

@@ -18,9 +18,18 @@ std::uint64_t Neighbour::acknowledged_envelopes() const {
 }
 
 std::vector<OwnedEnvelope> Neighbour::take_back(const FairQueue::Filter& is_wanted) {
-    std::vector<OwnedEnvelope> taken = fair_queue.take(is_wanted);
+    const auto marked = [this](envelope::Frame frame, [[maybe_unused]] std::uint64_t number) {
+#ifndef JETWAY_WITHOUT_MARK  // a test build with this bug: the simulator must find it
+        if (number != 0 && !is_opening && !has_final_ack && session.was_written(number)) {
+            frame.flags |= envelope::flag::possible_duplicate;
+        }
+#endif
+        return frame;
+    };
+    std::vector<OwnedEnvelope> taken = fair_queue.take(
+        [&](const OwnedEnvelope& one) { return is_wanted(marked(one.frame(), one.last_frame)); });
     session.for_each_envelope([&](std::uint64_t number, const envelope::Frame& frame) {
-        if (is_wanted(frame)) {
+        if (is_wanted(marked(frame, number))) {
             taken.emplace_back(frame).last_frame = number;
         }
     });
@@ -30,10 +39,7 @@ std::vector<OwnedEnvelope> Neighbour::take_back(const FairQueue::Filter& is_want
     for (OwnedEnvelope& envelope : taken) {
         if (envelope.last_frame != 0) {
             session.withdraw(envelope.last_frame);
-#ifndef JETWAY_WITHOUT_MARK  // a test build with this bug: the simulator must find it
-            envelope.flags |=
-                is_opening || has_final_ack ? std::uint8_t{0} : envelope::flag::possible_duplicate;
-#endif
+            envelope.flags = marked(envelope.frame(), envelope.last_frame).flags;
         }
     }
     taken_back += taken.size();

@@ -92,9 +92,8 @@ struct Neighbour {
     bool is_flapping = false;   // then `penalty` includes that of Flaps
 
     // The flags of a protected frame. A tunnel needs no flag `is_protected`.
-    std::uint8_t protection(bool is_returnable) const {
-        return (kind == LinkKind::tunnel ? 0 : envelope::flag::is_protected) |
-               (is_returnable ? envelope::flag::returnable : 0);
+    std::uint8_t protection() const {
+        return kind == LinkKind::tunnel ? 0 : envelope::flag::is_protected;
     }
     // Views leave out the route of a direct link until it is selected.
     bool shows(const gossip::LearnedRoute& route) const {
@@ -111,7 +110,7 @@ struct Neighbour {
     // How many envelopes have surely arrived.
     std::uint64_t acknowledged_envelopes() const;
     // Returns the unacknowledged envelopes for which `is_wanted` is true, in the order in which they
-    // were forwarded. The link forgets them.
+    // were forwarded. The link forgets them. Those that may have arrived are marked, also for the filter.
     std::vector<OwnedEnvelope> take_back(const FairQueue::Filter& is_wanted);
 };
 

@@ -245,13 +245,7 @@ bool Farm::take_notice(const Transit& transit, const envelope::ErrorFields& erro
     return true;
 }
 
-bool Farm::take_request_notice(const RequestNotice& notice, const Transit& transit,
-                               base::Instant now) {
-    if (notice.code == envelope::notice::pool_return) {
-        const bool is_queued = pools_.on_returned(notice, transit.trust == Trust::tunnel);
-        of_.counters.returned += is_queued ? 1U : 0U;
-        return is_queued;
-    }
+void Farm::watch(const RequestNotice& notice, const Transit& transit, base::Instant now) {
     // A watch can lead to an error in this router's name, which its clients believe.
     if (!notice.answer_to.starts_with(envelope::client_prefix) &&
         of_.outlet.access().may_fail(transit, notice.answer_to, notice.id)) {
@@ -265,7 +259,6 @@ bool Farm::take_request_notice(const RequestNotice& notice, const Transit& trans
                                 .job_id = notice.job_id},
                                now);
     }
-    return true;
 }
 
 // A grant for no job tells the sender that its jobs would be refused.

@@ -51,8 +51,7 @@ public:
     bool take_answer(Transit& answer, base::Instant now) override;
     bool take_notice(const Transit& transit, const envelope::ErrorFields& error,
                      base::Instant now) override;
-    bool take_request_notice(const RequestNotice& notice, const Transit& transit,
-                             base::Instant now) override;
+    void watch(const RequestNotice& notice, const Transit& transit, base::Instant now) override;
     bool take_cancel(const envelope::Cancel& request, base::Instant now) override {
         return pools_.cancel(request, now);
     }

@@ -1,11 +1,10 @@
 // UnownedJobs: the protocol for jobs that no router owns (docs/protocol.md, "Jobs without an owner").
 // These are the jobs whose frame has no room for a ticket, and hairpins whose owner stops.
 //
-// Routers send no notes about such a job. This class watches the route to its other end, keeps a copy
-// in case the job is returned, and drops a job that a link has repeated.
+// Routers send no notes about such a job. This class watches the route to its other end, and drops
+// a job that a relay of 0.6.0 has repeated.
 #pragma once
 
-#include "router/calls/sent_copies.h"
 #include "router/pools/running_jobs.h"
 #include "router/pools/started_jobs.h"
 
@@ -18,8 +17,6 @@ public:
                 RunningJobs::Actions& actions)
         : table_(table), availability_(availability), jobs_(jobs), actions_(actions) {}
 
-    // At the caller's router.
-    SentCopies& copies() { return copies_; }
     // At the worker's router. Returns false if the job has begun before.
     bool begin(const Transit& job, base::Instant now) { return started_.begin(job, now); }
     // Fails a hairpin job if the router of its worker, which stops, doesn't come back.
@@ -31,7 +28,6 @@ public:
     // Ends the jobs whose other end is gone. The route table must be up to date.
     void settle(base::Instant now);
     base::Instant next_review() const { return jobs_.size() > 0 ? review_at_ : base::never; }
-    base::Instant next_deadline() const { return std::min(next_review(), copies_.next_deadline()); }
 
 private:
     enum class FarEnd : std::uint8_t { there, restarted, lost };
@@ -42,7 +38,6 @@ private:
     const Availability& availability_;
     PoolJobs& jobs_;
     RunningJobs::Actions& actions_;
-    SentCopies copies_;
     StartedJobs started_;
     base::Instant review_at_{};
     bool is_stopped_ = false;

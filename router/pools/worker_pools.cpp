@@ -196,21 +196,6 @@ void WorkerPools::queue_again(WaitingQueue::Entry job) {
     pool_of(PoolKey::of(with_worker_kind(to, view), view.source)).unbound.put_back(std::move(job));
 }
 
-bool WorkerPools::on_returned(const RequestNotice& notice, bool is_from_tunnel) {
-    std::optional<WaitingQueue::Entry> job =
-        unowned_.copies().take({notice.machine, notice.key(), notice.number, {}, is_from_tunnel});
-    if (!job || is_stopped_) {
-        return false;
-    }
-    running_.withdraw(notice.key(), 0);
-    job->transit.flags |= notice.is_duplicate ? envelope::flag::possible_duplicate : 0;
-    job->transit.job.role = JobRole::owned;
-    job->transit.job.id = keeper_.peers().new_id();
-    ++waiting_;
-    queue_again(std::move(*job));
-    return true;
-}
-
 // A new split, rule or kind of worker also applies to the jobs that wait.
 void WorkerPools::follow_policies() {
     std::vector<WaitingQueue::Entry> jobs;
@@ -294,9 +279,6 @@ void WorkerPools::send(WaitingQueue::Entry entry, const PoolWorkers& workers,
         return outlet_.refuse_job(job, Refusal::overloaded, "too many jobs are running", now);
     }
     outlet_.send_job(job, machine, 0, now);
-    entry.transit.is_protected = job.is_protected;
-    unowned_.copies().add(SentCopies::State::of(entry.transit), machine.name, {}, *entry.body,
-                          options_.terminal.queue, now);
 }
 
 void WorkerPools::start(Transit& job, const ServiceEntry& service, const Offer& worker,
@@ -329,28 +311,9 @@ void WorkerPools::refuse_all(Entries jobs, Refusal refusal, const base::Reason& 
 }
 
 // These jobs have come from other machines, and no worker here takes them.
-void WorkerPools::return_all(Entries jobs, const std::string& name, base::Instant now) {
-    const ServiceEntry* service = table().service(name);
-    for (WaitingQueue::Entry& entry : jobs) {
-        --waiting_;
-        Transit& job = entry.ready(now);
-        const envelope::EnvelopeView& view = job.view;
-        const MachineEntry* sender = table().machine(envelope::split_address(view.source).machine);
-        const bool goes_back = job.job.role != JobRole::attempt && sender != nullptr &&
-                               !sender->self && !job.reroutable() &&
-                               now < job.arrived + SentCopies::lifetime / 2;
-        if (goes_back) {
-            actions_.send_notice(
-                RequestNotice::returning(envelope::notice::pool_return, job,
-                                         service != nullptr ? service->name : name),
-                now);
-            outlet_.drop_job(job, Refusal::no_instance, now);
-        } else {
-            outlet_.refuse_job(job, Refusal::no_instance,
-                               "the workers of that machine have ended; the job has not started",
-                               now);
-        }
-    }
+void WorkerPools::return_all(Entries jobs, base::Instant now) {
+    refuse_all(std::move(jobs), Refusal::no_instance,
+               "the workers of that machine have ended; the job has not started", now);
 }
 
 void WorkerPools::on_client_ended(const Connection& client, base::Instant now) {
@@ -419,7 +382,7 @@ bool WorkerPools::awaits_network(Pool& pool, const WaitingQueue::Entry& job, bas
 
 void WorkerPools::refuse_without_worker(Pool& pool, const PoolWorkers& workers, base::Instant now) {
     if (pool.bound.size() > 0 && std::ranges::none_of(workers.machines(), &MachineEntry::self)) {
-        return_all(pool.bound.take_all(), pool.key.name, now);
+        return_all(pool.bound.take_all(), now);
     }
     if (pool.unbound.size() == 0 || !workers.machines().empty()) {
         pool.empty_since = base::never;

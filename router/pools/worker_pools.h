@@ -22,7 +22,6 @@
 #include <vector>
 
 #include "envelope/call.h"
-#include "router/calls/sent_copies.h"
 #include "router/connections/counters.h"
 #include "router/forwarding/flow_control.h"
 #include "router/jobs/job_keeper.h"
@@ -75,9 +74,6 @@ public:
     // False if the sender has its share of the queues, so that on_notice() would ignore this.
     bool has_room_for(const SlotNotice& notice) const;
     void on_notice(const SlotNotice& notice, base::Instant now);
-    // Queues a returned job again. Returns false if its copy is gone. A protected job comes back only
-    // if the notice `is_from_tunnel`.
-    bool on_returned(const RequestNotice& notice, bool is_from_tunnel);
     void note_answer(Transit& answer, base::Instant now) {
         has_news_ = running_.on_answer(answer, now) || has_news_;
     }
@@ -95,7 +91,6 @@ public:
 
     // Sends what is due. The route table must be up to date.
     void turn(base::Instant now);
-    void expire_copies(base::Instant now) { unowned_.copies().expire(now); }
 
     // For a router that stops. begin_stop() starts no more jobs, take_if() gets those that go back to
     // their callers or on to the next router, and stop() refuses the rest.
@@ -108,7 +103,7 @@ public:
     base::Instant next_deadline() const {
         const base::Instant turn = empty() ? base::never : has_news_ ? base::Instant{} : next_turn_;
         return std::min(
-            {turn, running_.next_deadline(), unowned_.next_deadline(), keeper_.next_deadline()});
+            {turn, running_.next_deadline(), unowned_.next_review(), keeper_.next_deadline()});
     }
     bool empty() const { return pools_.empty() && running_.empty() && !keeper_.is_busy(); }
     bool needs_turn(base::Instant now) const { return !empty() || keeper_.next_deadline() <= now; }
@@ -206,7 +201,7 @@ private:
     void send(WaitingQueue::Entry entry, const PoolWorkers& workers, const MachineEntry& machine,
               const Offer* worker, base::Instant now, GrantNumber grant = 0);
     void refuse_all(Entries jobs, Refusal refusal, const base::Reason& why, base::Instant now);
-    void return_all(Entries jobs, const std::string& name, base::Instant now);
+    void return_all(Entries jobs, base::Instant now);
     bool awaits_network(Pool& pool, const WaitingQueue::Entry& job, base::Instant now);
     void refuse_without_worker(Pool& pool, const PoolWorkers& workers, base::Instant now);
     void wake_at(base::Instant when) { next_turn_ = std::min(next_turn_, when); }

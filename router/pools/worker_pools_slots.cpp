@@ -513,9 +513,9 @@ void WorkerPools::run_bound(Pool& pool, const PoolWorkers& workers, base::Instan
             pool.bound.put_back(std::move(job));
         }
     }
-    return_all(std::move(returned), pool.key.name, now);
+    return_all(std::move(returned), now);
     if (is_stopping_) {
-        return_all(pool.bound.take_all(), pool.key.name, now);
+        return_all(pool.bound.take_all(), now);
     }
 }
 

@@ -210,8 +210,8 @@ Result<void> Policy::set(std::string_view option, std::string_view value) {
              : option == "wait2" ? "wait"
                                  : option;  // see with_unwrapped_options()
     if (kind != Kind::pool && !value.empty() &&
-        (option == "lost_after" || option == "reruns" || option == "run_timeout" ||
-         option == "job_memory" || option == "spread" || option == "queries")) {
+        (option == "lost_after" || option == "run_timeout" || option == "job_memory" ||
+         option == "spread" || option == "queries")) {
         return base::Error{"EINVAL", base::in_quotes(option) + " needs the policy `pool`, not " +
                                          base::in_quotes(names[static_cast<std::size_t>(kind)])};
     }
@@ -300,6 +300,15 @@ Result<void> Policy::set(std::string_view option, std::string_view value) {
     return {};
 }
 
+std::optional<base::Error> why_too_new(const Policy& policy, std::string_view machine) {
+    if (machine.empty() || policy.reruns == 0 || policy.kind == Policy::Kind::pool) {
+        return std::nullopt;
+    }
+    return base::Error{"unsupported", std::string(machine) +
+                                          " runs 0.6.0, which refuses `reruns` outside a pool: "
+                                          "upgrade it first"};
+}
+
 Result<Policy> parse_policy(std::string_view text, Policy otherwise) {
     const std::string plain = with_unwrapped_options(text);
     std::string_view rest = plain;
@@ -319,7 +328,8 @@ Result<Policy> parse_policy(std::string_view text, Policy otherwise) {
         if (otherwise.kind != Policy::Kind::pool) {
             otherwise.wait = was_pool ? base::Duration{} : otherwise.wait;
             otherwise.lost_after = otherwise.run_timeout = {};
-            otherwise.job_memory = otherwise.reruns = 0;
+            otherwise.reruns = was_pool ? 0 : otherwise.reruns;
+            otherwise.job_memory = 0;
             otherwise.prefers_own_machine = true;
             otherwise.has_direct_queries = otherwise.prefers_nearest_machine = false;
         }

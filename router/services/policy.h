@@ -25,7 +25,7 @@
 //   outage_timeout=15m         an open byte stream waits this long for a path, and events for a listener
 //   wait=10m             a pool's jobs wait this long while it has no worker
 //   lost_after=2m        a pool's worker may be unreachable this long before its jobs are lost
-//   reruns=2             a pool's job goes to another worker this often, if its own is lost
+//   reruns=2             a call that may have run goes to another instance this often
 //   run_timeout=10m      an attempt at a pool's job is lost when it has run this long
 //   job_memory=4GiB      a caller's router keeps this much of a pool's jobs that have a slot
 //   spread=all           a pool's jobs don't prefer the workers of their caller's machine
@@ -141,5 +141,8 @@ struct Policy {
 // begin with a way to choose. A header's name is 1 to 128 bytes of printable ASCII. Errors have the
 // code EINVAL and say what was expected.
 base::Result<Policy> parse_policy(std::string_view text, Policy otherwise = {});
+
+// Why the mesh can't have this policy while `machine` runs 0.6.0. Without a machine, it can.
+std::optional<base::Error> why_too_new(const Policy& policy, std::string_view machine);
 
 }  // namespace jetway::services

@@ -72,6 +72,11 @@ base::Duration Availability::wait_of(std::string_view name) const {
     return wait > base::Duration{} && has_heard_of(name) ? wait : base::Duration{};
 }
 
+std::uint32_t Availability::reruns_of(std::string_view name) const {
+    const services::Policy* policy = known_policy(table_, machines(), name);
+    return policy != nullptr ? policy->reruns : 0;
+}
+
 base::Duration Availability::mesh_wait() const {
     constexpr std::uint64_t day_ms = std::uint64_t{24} * 3'600'000;
     const MachineEntry* issuer = options_.wait > base::Duration{} || options_.issuer.empty()

@@ -58,6 +58,9 @@ public:
     // After an outage, the routes to different machines return within this time of each other.
     static constexpr base::Duration reunion_timeout = std::chrono::seconds(5);
 
+    // A flow outlasts an outage of this length, or of its service's `wait`.
+    static constexpr base::Duration flow_outage = std::chrono::minutes(2);
+
     enum class State : std::uint8_t { usable, awaited, gone };
     enum class Reason : std::uint8_t {
         none,
@@ -101,6 +104,10 @@ public:
     }
     // How long calls wait while this service has no instance. It is zero for an unknown name.
     base::Duration wait_of(std::string_view service) const;
+    base::Duration flow_outage_of(std::string_view address) const {
+        return std::max(flow_outage, wait_of(envelope::split_address(address).service));
+    }
+    std::uint32_t reruns_of(std::string_view service) const;
     base::Duration mesh_wait() const;  // for a service whose policy has none
     // True if an instance is up at that address, on a machine that has a route.
     bool has_instance(const envelope::Address& to) const;

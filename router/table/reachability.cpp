@@ -121,9 +121,10 @@ void Reachability::note_departure(const std::string& machine, const std::string&
                                   const envelope::CatalogService& entry) {
     const bool is_instance = entry.health != envelope::Health::detached ||
                              entry.reason == envelope::reason_worker_restarts;
-    // These policies say how long calls wait for an absent service.
+    // These policies say what becomes of the calls to an absent service.
     const bool is_pool =
-        (entry.policy.starts_with("pool") || entry.policy.find("wait") != std::string::npos) &&
+        (entry.policy.starts_with("pool") || entry.policy.find("wait") != std::string::npos ||
+         entry.policy.find("reruns") != std::string::npos) &&
         name == entry.service.name;
     if ((!is_instance && !is_pool) || departure_count_ >= departures_max) {
         return;

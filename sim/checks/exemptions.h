@@ -47,7 +47,7 @@ inline constexpr std::array<ExemptionRule, 16> exemption_rules = {{
     {"breaker", false, "A circuit breaker refuses calls for a while after a failure, during a trial, or beyond its limit of requests."},
     {"short-queue", false, "A small limits.queue has no room for the envelopes that are sent before a HOLD arrives."},
     {"hop-limit", false, "A low hop limit ends calls and also their answers and errors."},
-    {"path-changed", false, "Envelopes can be reordered, or repeated with a mark, when their route, connection or pool changes."},
+    {"path-changed", false, "Requests can be reordered, and answers marked, when their route, connection or pool changes."},
     {"false-routes", false, "A lying neighbour, or a second machine of the same name, attracts calls."},
     {"corrupted-bytes", false, "A router can't notice changed bits on a link without TLS. Only bounds and recovery are checked."},
     {"server-ill", false, "A connection fails if no server is well, or if the retries around an ill one are used up."},

@@ -59,9 +59,13 @@ void JobLedger::on_run(Entry& entry, const Program::Job& job, HostId host, std::
     if (!job.is_duplicate && ++unmarked > 1) {
         stage_.judge.fail_safety_unless_corrupted(call.what + " runs twice, and is not marked");
     }
-    if (call.is_job && entry.runs > 1 + (call.is_streamed ? 0 : stage_.plan.pool.reruns)) {
-        stage_.judge.fail_safety_unless_corrupted(call.what +
-                                                  " runs more often than `reruns` allows");
+    const Plan& plan = stage_.plan;
+    const std::uint32_t reruns = call.is_streamed || call.needs_every_instance ? 0
+                                 : call.is_job                                 ? plan.pool.reruns
+                                               : plan.plain_reruns();
+    if (call.needs_every_instance ? job.is_duplicate : entry.runs > 1 + reruns) {
+        stage_.judge.fail_safety_unless_corrupted(
+            call.what + (reruns == 0 ? " runs twice" : " runs more often than `reruns` allows"));
     }
     if (entry.is_said_not_run) {
         on_not_run(job.number);
@@ -112,7 +116,7 @@ void JobLedger::on_cancelled(std::uint64_t number) {
     }
 }
 
-void JobLedger::on_outcome(std::uint64_t number, const base::Error& error, bool is_duplicate) {
+void JobLedger::on_outcome(std::uint64_t number, const base::Error& error) {
     Entry* entry = find(number);
     if (entry == nullptr) {
         return;
@@ -132,9 +136,8 @@ void JobLedger::on_outcome(std::uint64_t number, const base::Error& error, bool 
     if (error.code == Program::wrong_answer) {
         stage_.judge.fail_safety_unless_corrupted(call.what + " has got " + error.detail);
     }
-    if (error.code.empty() && !is_duplicate && ++entry->unmarked_answers > entry->runs) {
-        stage_.judge.fail_safety_unless_corrupted(call.what +
-                                                  " has more unmarked answers than runs");
+    if (error.code.empty() && ++entry->answers > entry->runs) {
+        stage_.judge.fail_safety_unless_corrupted(call.what + " has more answers than runs");
     }
 }
 
@@ -142,7 +145,7 @@ void JobLedger::on_outcome(std::uint64_t number, const base::Error& error, bool 
 void JobLedger::on_refused(HostId caller, const std::string& destination, std::uint64_t number,
                            const base::Error& error) {
     if (number - first_job_number < entries_.size()) {
-        return on_outcome(number, error, false);
+        return on_outcome(number, error);
     }
     const auto entry = std::ranges::find_if(entries_, [&](const Entry& one) {
         return !one.has_outcome && !one.is_reviewed && !one.is_done() &&

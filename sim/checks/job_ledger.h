@@ -28,7 +28,7 @@ public:
         std::uint32_t runs = 0;
         std::uint32_t running = 0;
         std::uint32_t outcomes = 0;
-        std::uint32_t unmarked_answers = 0;
+        std::uint32_t answers = 0;
         bool is_said_not_run = false;
         bool is_reviewed = false;
 
@@ -47,7 +47,7 @@ public:
     void on_run(Entry& entry, const Program::Job& job, HostId host, std::uint64_t taker);
     void on_finished(std::uint64_t number);
     void on_cancelled(std::uint64_t number);
-    void on_outcome(std::uint64_t number, const base::Error& error, bool is_duplicate);
+    void on_outcome(std::uint64_t number, const base::Error& error);
     void on_refused(HostId caller, const std::string& destination, std::uint64_t number,
                     const base::Error& error);
     void on_not_run(std::uint64_t number);

@@ -33,7 +33,12 @@ Applies::Applies(Stage& stage, std::uint64_t seed)
 const envelope::MeshDocument& Applies::sign(std::uint64_t serial) {
     std::string text = stage_.plan.kind == Network::Kind::joined
                            ? "services: [{name: " + service_name::pool + ", policy: pool" +
-                                 stage_.plan.pool.text(", ", ": ") + "}]\n"
+                                 stage_.plan.pool.text(", ", ": ") + "}" +
+                                 (stage_.plan.plain_reruns() > 0
+                                      ? ", {name: " + service_name::plain + ", reruns: " +
+                                            std::to_string(stage_.plan.plain_reruns()) + "}"
+                                      : "") +
+                                 "]\n"
                            : "";
     text += "access:\n" + stage_.plan.shared_rules + "  " + guarded_service + ": {call: [";
     for (HostId host = 0; host < stage_.plan.machines(); ++host) {

@@ -40,14 +40,16 @@ public:
     }
     Message& at(std::uint64_t number) { return messages_.at(number - 1); }
 
-    void on_begun(Leg leg, const Program::Job& job) {
+    void on_begun(Leg leg, const Program::Job& job, int reruns) {
         Message& message = at(job.number);
         ++message.runs[leg];
         message.unmarked_runs[leg] += job.is_duplicate ? 0 : 1;
-        if (message.was_in_crash[leg] && !job.is_duplicate) {
+        const int sent = leg == sink ? std::max(1, message.runs[stage]) : 1;
+        if (message.runs[leg] > sent * (1 + reruns)) {
+            note(job.number, "runs twice, or more often than `reruns` allows");
+        } else if (message.was_in_crash[leg] && !job.is_duplicate && sent == 1) {
             note(job.number, "ran again after it was in a crash");
-        } else if (message.unmarked_runs[leg] >
-                   (leg == sink ? std::max(1, message.runs[stage]) : 1)) {
+        } else if (message.unmarked_runs[leg] > sent) {
             note(job.number, "ran twice without the duplicate mark");
         }
         std::uint64_t& latest = latest_[message.sender];
@@ -105,7 +107,8 @@ public:
           size_(std::size_t{16} << random_.below(11)),
           work_(milliseconds(std::array{0, 2, 30}[random_.below(3)])),
           is_protected_(random_.below(4) == 0),
-          has_wait_(random_.below(2) == 0) {
+          has_wait_(random_.below(2) == 0),
+          reruns_(random_.below(4) == 0 ? 1 : 0) {
         world_.observe(&checker_);
         for (HostId host = 0; host < world_.hosts(); ++host) {
             if (Host& one = world_.host(host); is_protected_) {
@@ -127,6 +130,15 @@ public:
 
     PipelineOutcome run() {
         world_.run_until(world_.now() + seconds(5));
+        for (const char* name : reruns_ > 0 ? std::span(names).subspan(has_stage_ ? 0 : 1)
+                                            : std::span<const char* const>()) {
+            world_.ask(any_host(), {.name = "policy",
+                                    .texts = {{"service", name}, {"policy", "reruns=1"}},
+                                    .flags = {},
+                                    .numbers = {}});
+            tell(std::string("reruns of ") + name);
+            pass(seconds(1));
+        }
         const std::uint64_t faults = 1 + random_.below(3);
         const bool overlap = faults > 1 && random_.below(2) == 0;
         may_fail_ = overlap;
@@ -190,8 +202,12 @@ private:
 
     Program& add_program(HostId host, Program::Events events) {
         events.has_unix_socket = random_.below(3) != 0;
-        return programs_.emplace_back(world_, host, static_cast<std::uint32_t>(random_.next()),
-                                      std::move(events));
+        Program& program = programs_.emplace_back(
+            world_, host, static_cast<std::uint32_t>(random_.next()), events);
+        if (!events.has_unix_socket) {
+            over_tcp_.insert(&program);
+        }
+        return program;
     }
 
     void on_reported(std::uint64_t number, const base::Error& error) {
@@ -218,7 +234,7 @@ private:
         events.on_job = [this, leg, &instance](const Program::Job& job) {
             if (job.error.code.empty()) {
                 world_.story(std::string(names[leg]) + " begins " + std::to_string(job.number));
-                fates_.on_begun(leg, job);
+                fates_.on_begun(leg, job, reruns_);
                 instance.running.insert(job.number);
             }
             return work_;
@@ -320,12 +336,14 @@ private:
             fates_.at(number).was_in_crash[leg] = true;
         }
         crashes_ += is_killed ? 1 : 0;
+        // Over a network, nobody knows how far a program has got with its backlog.
+        may_fail_ = may_fail_ || (is_killed && reruns_ == 0 && over_tcp_.contains(old.program));
         absent_until_ = base::never;
         // Without `wait`, answers wait only if they follow others.
         may_fail_ = may_fail_ || (has_stage_ && !has_wait_ && leg == Leg::sink &&
                                   world_.now() > handled_at_ + seconds(5));
         const HostId host = random_.below(2) == 0 ? old.program->host() : any_host();
-        is_ordered_ = is_ordered_ && (is_killed || host == old.program->host());
+        is_ordered_ = is_ordered_ && (is_killed ? reruns_ == 0 : host == old.program->host());
         await_end(*old.program, [this, leg, host] {
             after(milliseconds(random_.below(2'000)), [this, leg, host] {
                 serve(leg, host);
@@ -352,7 +370,7 @@ private:
     void come_to_rest() {
         while (world_.now() <= busy_until_ ||
                ((fates_.open() > 0 || !is_settled() || !checker_.unsettled(world_).empty()) &&
-                world_.now() < std::max(progress_at_, busy_until_) + seconds(120))) {
+                world_.now() < std::max(progress_at_, busy_until_) + seconds(160))) {
             pass(seconds(1));
         }
         pass(seconds(8));  // programs connect again
@@ -366,12 +384,14 @@ private:
     base::Duration work_;  // of a handler
     bool is_protected_;
     bool has_wait_;
+    int reruns_;
     base::Instant absent_until_{};  // of a service that is being replaced
     MessageFates fates_;
     std::deque<Program> programs_;
     std::vector<Program*> senders_;
     std::array<std::deque<Instance>, 2> instances_;  // by leg; the last one is the newest
     std::set<const Program*> replaced_;
+    std::set<const Program*> over_tcp_;
     std::set<HostId> down_;
     bool may_fail_ = false;
     bool is_ordered_ = true;

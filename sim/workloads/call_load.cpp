@@ -136,9 +136,8 @@ void CallLoad::start(Role& role) {
                            : Program::Reply{};
             },
         .on_not_run = [this](std::uint64_t number) { ledger_.on_not_run(number); },
-        .on_reported = [this](
-                           std::uint64_t number,
-                           const base::Error& error) { ledger_.on_outcome(number, error, false); }};
+        .on_reported = [this](std::uint64_t number,
+                              const base::Error& error) { ledger_.on_outcome(number, error); }};
     role.program = programs_
                        .emplace_back(std::make_unique<Program>(
                            stage_.world, role.host, static_cast<std::uint32_t>(random_.next()),
@@ -213,7 +212,7 @@ void CallLoad::check_placement(const Role& role, const JobLedger::Entry& entry) 
 
 base::Duration CallLoad::on_job(Role& role, const Program::Job& job) {
     if (job.is_answer) {
-        ledger_.on_outcome(job.number, job.error, job.is_duplicate);
+        ledger_.on_outcome(job.number, job.error);
         return milliseconds(stage_.plan.is_farm && job.number % 16 == 0 ? 2'500 : 0);
     }
     JobLedger::Entry* entry = ledger_.find(job.number);
@@ -288,7 +287,7 @@ void CallLoad::send_request(Work work, const std::string& to, Role& caller, base
     entry.answer_bytes = draw_size();
     request.number = ledger_.add(std::move(entry));
     caller.program->request(request, [this, number = request.number](const base::Error& error) {
-        ledger_.on_outcome(number, error, false);
+        ledger_.on_outcome(number, error);
     });
 }
 

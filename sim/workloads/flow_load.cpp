@@ -226,11 +226,11 @@ void FlowLoad::review() {
         }
         stage_.review_envelope(Work::flows, one.number, true, std::move(failure));
         const Ledger::Entry& entry = stage_.ledger.entries().at(one.number);
-        if (entry.delivered != entry.unmarked || entry.answered != entry.unmarked_answers) {
+        if (entry.answered != entry.unmarked_answers) {
             stage_.judge.fail_unless(
                 may_be_rerouted ? std::optional(Exemption::path_changed) : std::nullopt,
                 "envelope " + std::to_string(one.number) + " to " + entry.destination +
-                    " or its answer was marked as a possible duplicate");
+                    " has an answer that is marked as a possible duplicate");
         }
     }
 }

@@ -34,15 +34,13 @@ std::string padding_of(std::uint64_t number, std::size_t bytes) {
 
 }  // namespace
 
-void Ledger::check_arrival(std::uint64_t number, const envelope::Frame& frame,
-                           std::uint64_t router) {
+void Ledger::check_arrival(std::uint64_t number, const envelope::Frame& frame, HostId host) {
     Entry& entry = entries_[number];
-    entry.served_at.insert(static_cast<HostId>(router));
+    entry.served_at.insert(host);
     envelope::EnvelopeView view;
     envelope::read_envelope(frame.body, view);
-    if (!arrivals_.emplace(number, router).second &&
-        (frame.flags & envelope::flag::possible_duplicate) == 0) {
-        repeated_ = "envelope " + std::to_string(number) + " came again, and was not marked";
+    if (!arrivals_.emplace(number, host).second) {
+        repeated_ = "envelope " + std::to_string(number) + " runs twice at one machine";
     }
     if (envelope::find_header(view.headers, "padding") != padding_of(number, entry.padding)) {
         damaged_ = "envelope " + std::to_string(number) + " arrived damaged";
@@ -73,12 +71,13 @@ std::uint64_t Ledger::sent(const std::string& destination, base::Instant now, Ho
 void Ledger::delivered(std::uint64_t number, bool possible_duplicate) {
     Entry& entry = entries_[number];
     ++entry.delivered;
+    entry.unmarked += possible_duplicate ? 0 : 1;
     if (entry.is_said_not_run) {
         said_not_run(number);
     }
-    if (!possible_duplicate && ++entry.unmarked > 1 && !entry.everywhere) {
-        repeated_ = "envelope " + std::to_string(number) + " to " + entry.destination +
-                    " was delivered twice";
+    if (entry.delivered > 1 && !entry.everywhere) {
+        repeated_ =
+            "envelope " + std::to_string(number) + " to " + entry.destination + " runs twice";
     }
 }
 
@@ -103,7 +102,8 @@ void Ledger::answered(std::uint64_t number, bool possible_duplicate, base::Insta
     Entry& entry = entries_[number];
     entry.answered_at = std::min(entry.answered_at, now);
     ++entry.answered;
-    if (!possible_duplicate && ++entry.unmarked_answers > entry.delivered) {
+    entry.unmarked_answers += possible_duplicate ? 0 : 1;
+    if ((entry.everywhere ? entry.unmarked_answers : entry.answered) > entry.delivered) {
         answered_twice_ = "envelope " + std::to_string(number) + " to " + entry.destination +
                           " was delivered " + std::to_string(entry.delivered) +
                           " times and answered " + std::to_string(entry.answered) + " times";
@@ -287,8 +287,7 @@ void Service::on_envelope(World& world, const envelope::Frame& frame) {
         ledger_.answered(answered, marked, world.now());
     } else if (const std::uint64_t number = number_of(frame); number != 0) {
         ledger_.delivered(number, marked);
-        ledger_.check_arrival(number, frame,
-                              (std::uint64_t{world.host(host_).life} << 32U) | host_);
+        ledger_.check_arrival(number, frame, host_);
         if (answers_) {
             send_or_hold(world, {.number = number, .answer = true}, std::string(view.answer_to()));
         }

@@ -41,8 +41,7 @@ public:
     void delivered(std::uint64_t number, bool possible_duplicate);
     void set_padding(std::uint64_t number, std::size_t bytes) { entries_[number].padding = bytes; }
     // Call it with each delivery of an envelope.
-    // `router` tells the routers apart, also after a restart.
-    void check_arrival(std::uint64_t number, const envelope::Frame& frame, std::uint64_t router);
+    void check_arrival(std::uint64_t number, const envelope::Frame& frame, HostId host);
     void refused(std::uint64_t number, const std::string& code, const std::string& why = {});
     void said_not_run(std::uint64_t number);
     void answered(std::uint64_t number, bool possible_duplicate, base::Instant now = {});
@@ -59,10 +58,9 @@ public:
     // Envelopes that were delivered, and got neither an answer nor an error.
     std::vector<std::uint64_t> without_answer(base::Instant since) const;
     // The next five say what was wrong, or are empty.
-    // An envelope got more answers than it had deliveries, and they weren't marked as possible
-    // duplicates.
+    // An envelope got more answers than it had deliveries. Only those to `@*` may have marked copies.
     const std::string& answered_twice() const { return answered_twice_; }
-    // An envelope was delivered twice, and not marked as a possible duplicate.
+    // An envelope was delivered twice, marked or not.
     const std::string& repeated() const { return repeated_; }
     // An envelope was delivered, although an error has said that it would not be.
     const std::string& denied_run() const { return denied_run_; }
@@ -82,7 +80,7 @@ private:
     std::string denied_run_;
     std::string damaged_;
     std::string reordered_;
-    std::set<std::pair<std::uint64_t, std::uint64_t>> arrivals_;           // number, router
+    std::set<std::pair<std::uint64_t, HostId>> arrivals_;
     std::map<std::pair<std::string, std::string>, std::uint64_t> latest_;  // by source, destination
     std::uint64_t answers_ = 0;
     bool expects_delivery_ = false;

@@ -190,13 +190,13 @@ void HttpServices::answer(std::uint64_t number, const base::Result<base::Bytes>&
                                           .destination = call.service,
                                           .has_begun = has_begun};
         envelope::EnvelopeFields fields;
-        // In a tunnel, a router may speak only for its own machine.
+        // In a tunnel or a flow, a router may speak only for its own machine.
         const router::Options& options = carriers_.router().options();
-        const bool may_take_tunnel =
-            (!options.access.empty() || options.access.roles.limits_of) &&
-            machine != options.machine &&
-            envelope::split_address(call.answer_to).machine != options.machine;
-        fields.source = may_take_tunnel ? std::string_view() : source;
+        const envelope::Address to = envelope::split_address(call.answer_to);
+        const bool may_take_either = (!options.access.empty() || options.access.roles.limits_of ||
+                                      !envelope::reserved_name(to.service)) &&
+                                     machine != options.machine && to.machine != options.machine;
+        fields.source = may_take_either ? std::string_view() : source;
         fields.destination = call.answer_to;
         fields.in_reply_to = call.answer_id;
         fields.headers = headers;
