@@ -11,8 +11,8 @@ namespace jetway::envelope {
 
 namespace {
 
-constexpr std::array<std::uint8_t, 3> tag_key = {0xa1, '~', 0xc4};  // and the type of its value
-constexpr std::size_t tag_fields_size = 13;
+constexpr const auto& tag_key = FlowTag::key;
+constexpr std::size_t tag_fields_size = FlowTag::fields_size;
 constexpr std::string_view answer_link_key = "jetway:answers";
 constexpr std::size_t flow_name_digits = 16;
 constexpr std::size_t fate_code_bytes_max = 128;
@@ -131,7 +131,7 @@ bool read_progress_of_flow(Cursor& cursor, Progress::Flow& flow) {
 
 }  // namespace
 
-std::optional<TaggedBody> read_flow_tag(base::ByteView body) {
+std::optional<TaggedBody> read_long_flow_tag(base::ByteView body) {
     Cursor outer(body);
     std::uint32_t entries = 0;
     if (!outer.read_map(entries)) {
@@ -151,25 +151,15 @@ std::optional<TaggedBody> read_flow_tag(base::ByteView body) {
         rest[3] != tag_fields_size + inner.offset()) {
         return std::nullopt;
     }
-    const std::uint8_t* fields = &rest[fields_at];
-    return TaggedBody{{.flow = base::read_be<FlowId>(fields),
-                       .number = base::read_be<FlowNumber>(fields + 8),
-                       .round = static_cast<std::uint8_t>(fields[12] % FlowTag::rounds),
-                       .is_duplicate = fields[12] >= FlowTag::rounds},
-                      untagged};
+    return TaggedBody{FlowTag::read(&rest[fields_at]), untagged};
 }
 
-FlowPrefix::FlowPrefix(const FlowTag& tag, base::ByteView head) {
+std::size_t FlowPrefix::write_long_header(base::ByteView head) {
     Cursor inner(head);
     std::uint32_t entries = 0;
     inner.read_map(entries);
-    std::uint8_t* at = bytes_.data() + write_map_header(bytes_.data(), entries + 1);
-    at = std::ranges::copy(tag_key, at).out;
-    *at++ = static_cast<std::uint8_t>(tag_fields_size + inner.offset());
-    base::write_be(at, tag.flow);
-    base::write_be(at + 8, tag.number);
-    at[12] = static_cast<std::uint8_t>(tag.round + (tag.is_duplicate ? FlowTag::rounds : 0));
-    size_ = static_cast<std::size_t>(at - bytes_.data()) + tag_fields_size;
+    size_ = write_map_header(bytes_.data(), entries + 1);
+    return inner.offset();
 }
 
 bool Fate::extend(const Fate& next) {

@@ -4,6 +4,7 @@
 //                                     ◄──── receipt ──             ◄─ PROGRESS ──
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <memory>
@@ -24,6 +25,13 @@ using FlowNumber = std::uint32_t;  // from 1
 struct FlowTag {
     static constexpr std::uint8_t rounds = 128;
     static constexpr std::size_t size_max = 24;  // by which it makes an envelope longer
+    static constexpr std::array<std::uint8_t, 3> key = {0xa1, '~', 0xc4};  // and its value's type
+    static constexpr std::size_t fields_size = 13;
+
+    static FlowTag read(const std::uint8_t* fields) {
+        return {base::read_be<FlowId>(fields), base::read_be<FlowNumber>(fields + 8),
+                static_cast<std::uint8_t>(fields[12] % rounds), fields[12] >= rounds};
+    }
 
     FlowId flow = 0;
     FlowNumber number = 0;
@@ -41,7 +49,18 @@ struct TaggedBody {
     base::ByteView body;  // without the tag
 };
 
-std::optional<TaggedBody> read_flow_tag(base::ByteView body);
+std::optional<TaggedBody> read_long_flow_tag(base::ByteView body);
+
+// Nearly every envelope has so few keys that its map header is one byte.
+inline std::optional<TaggedBody> read_flow_tag(base::ByteView body) {
+    constexpr std::size_t end = 1 + FlowTag::key.size() + 1 + FlowTag::fields_size;
+    if (body.size() > end && body[0] > 0x80 && body[0] <= 0x8f && body[end] == body[0] - 1 &&
+        std::ranges::equal(body.subspan<1, 3>(), FlowTag::key) &&
+        body[4] == FlowTag::fields_size + 1) {
+        return TaggedBody{FlowTag::read(&body[5]), body.subspan(end)};
+    }
+    return read_long_flow_tag(body);
+}
 
 // False for nearly all envelopes without a tag, at the cost of one comparison.
 inline bool may_have_flow_tag(base::ByteView body) {
@@ -54,12 +73,23 @@ inline bool has_flow_tag(base::ByteView body) {
 // The bytes that go before an envelope which begins with `head`. That has at least the map header.
 class FlowPrefix {
 public:
-    FlowPrefix(const FlowTag& tag, base::ByteView head);
+    FlowPrefix(const FlowTag& tag, base::ByteView head) {
+        bytes_[0] = static_cast<std::uint8_t>(head[0] + 1);
+        const std::size_t head_size = head[0] < 0x8f ? 1 : write_long_header(head);
+        std::uint8_t* at = std::ranges::copy(FlowTag::key, &bytes_[size_]).out;
+        *at++ = static_cast<std::uint8_t>(FlowTag::fields_size + head_size);
+        base::write_be(at, tag.flow);
+        base::write_be(at + 8, tag.number);
+        at[12] = static_cast<std::uint8_t>(tag.round + (tag.is_duplicate ? FlowTag::rounds : 0));
+        size_ += FlowTag::key.size() + 1 + FlowTag::fields_size;
+    }
     base::ByteView bytes() const { return {bytes_.data(), size_}; }
 
 private:
+    std::size_t write_long_header(base::ByteView head);  // returns the size of that in `head`
+
     std::array<std::uint8_t, FlowTag::size_max> bytes_{};
-    std::size_t size_ = 0;
+    std::size_t size_ = 1;
 };
 
 using SharedError = std::shared_ptr<const ErrorFields>;

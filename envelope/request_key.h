@@ -20,6 +20,10 @@ public:
         constexpr std::uint8_t fixint_max = 0x7f;
         if (id.size() == 1 && id.front() <= fixint_max) {
             number_ = id.front();
+        } else if (id.size() == 5 && id.front() == 0xce) {
+            number_ = base::read_be<std::uint32_t>(&id[1]);
+        } else if (id.size() == 9 && id.front() == 0xcf) {
+            number_ = base::read_be<std::uint64_t>(&id[1]);
         } else {
             read(id);
         }

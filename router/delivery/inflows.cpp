@@ -240,7 +240,7 @@ std::uint8_t Inflows::on_delivering(Inflow& flow, Connection& client, const std:
     }
     ClientFlows& state = client.forwarding.flows;
     if (!state.is_on || part >= flow_parts_max) {
-        receipts_.record(flow, {.first = number}, now);
+        receipts_.record_handled(flow, number, now);
         return 0;
     }
     if (share == nullptr) {
@@ -279,12 +279,7 @@ void Inflows::on_passing(Inflow& flow, base::Instant now) {
     if (!flow.shares.empty() && !flow.is_shared) {
         mark_shared(flow, now);
     }
-    if (!flow.news.empty() && flow.news.back().kind == Fate::Kind::handled &&
-        flow.news.back().end() == flow.next - 1) {
-        ++flow.news.back().count;
-    } else {
-        receipts_.record(flow, {.first = flow.next - 1}, now);
-    }
+    receipts_.record_handled(flow, flow.next - 1, now);
 }
 
 void Inflows::settle(envelope::FlowId id, const Fate& fate, base::Instant now) {

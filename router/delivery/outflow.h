@@ -38,6 +38,7 @@ struct Outflow {
     unsigned vain_resends = 0;  // of that one
     ProbeTimer probes{};
 
+    base::Instant opened_at{};
     base::Instant used_at{};
     base::Instant heard_at{};
     base::Instant sound_at{};  // when its route was last seen to be sound

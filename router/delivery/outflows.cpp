@@ -94,7 +94,7 @@ Outflow& Outflows::add(Lane& lane, FlowId id, const std::string& machine, bool h
             .machine = machine,
             .has_messages = has_messages,
             .is_local = machine == options_.machine};
-    flow.used_at = now;
+    flow.opened_at = flow.used_at = now;
     (has_messages ? lane.flows : lane.calls).push_back(&flow);
     due_ = std::min(due_, now + outflow_idle_time);
     return flow;
@@ -409,18 +409,13 @@ void Outflows::on_bounce(Outflow& flow, const envelope::Receipt& bounce, base::I
 // A router that knows nothing of a flow may never have seen it, or may have forgotten it.
 bool Outflows::is_forgotten(const Outflow& flow, const envelope::Receipt& receipt,
                             base::Instant now) const {
-    const bool has_gap = receipt.gap == flow.round && !flow.is_closed;
-    if (receipt.received < flow.received && !receipt.is_restored &&
-        (has_gap || receipt.closed != nullptr)) {
-        return true;
-    }
-    if (receipt.received > 0 || flow.sent.empty() || flow.is_local) {
+    const base::Duration age = now - flow.opened_at;
+    if (receipt.received > 0 || flow.is_local) {
         return false;
     }
-    const base::Duration age = now - flow.sent.at(flow.sent.first_from(1)).message.since;
     return receipt.memory_ms
                ? std::cmp_greater_equal(age / std::chrono::milliseconds(1), *receipt.memory_ms)
-               : has_gap && age >= Availability::flow_outage;
+               : receipt.gap == flow.round && age >= Availability::flow_outage;
 }
 
 void Outflows::on_receipt(const envelope::Receipt& receipt, std::string_view machine, Trust trust,
@@ -441,7 +436,8 @@ void Outflows::on_receipt(const envelope::Receipt& receipt, std::string_view mac
     }
     flow.heard_at = now;
     flow.probes.on_receipt(receipt.fates.size());
-    const bool has_gap = receipt.gap == flow.round && !flow.is_closed;
+    const bool is_outdated = receipt.received < flow.received && !receipt.is_restored;
+    const bool has_gap = receipt.gap == flow.round && !flow.is_closed && !is_outdated;
     if (receipt.is_unknown || is_forgotten(flow, receipt, now)) {
         return abandon(flow,
                        "the router of " + flow.machine +
@@ -848,6 +844,8 @@ void Outflows::restore_flow(Lane& lane, const StoredLane::Flow& stored, bool has
     for (const StoredLane::Message& message : stored.messages) {
         KeptMessage kept = message.kept;
         kept.since += now - age - base::Instant{};
+        flow.opened_at = stored.received > 0 ? now - std::chrono::hours(48)
+                                             : std::min(flow.opened_at, kept.since);
         flow.sent.skip_to(message.number);
         const bool has_data = is_whole(message);
         keep_shared(flow, kept, has_data ? message.body : nullptr,

@@ -33,6 +33,14 @@ public:
     }
     void note_gap(Inflow& flow, std::uint8_t round, base::Instant now);
     void record(Inflow& flow, const envelope::Fate& fate, base::Instant now);
+    void record_handled(Inflow& flow, envelope::FlowNumber number, base::Instant now) {
+        if (!flow.news.empty() && flow.news.back().kind == envelope::Fate::Kind::handled &&
+            flow.news.back().end() == number) {
+            ++flow.news.back().count;
+        } else {
+            record(flow, {.first = number}, now);
+        }
+    }
     // Returns how many messages the ranges have.
     std::uint64_t record_all(Inflow& flow, const std::vector<Share::Range>& ranges,
                              envelope::Fate fate, base::Instant now);
