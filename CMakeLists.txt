@@ -70,7 +70,7 @@ function(jetway_room path profile)
   jetway_use_profile(jetway_${name} ${profile})
 endfunction()
 
-set(mesh_folders connections links table calls forwarding delivery events)
+set(mesh_folders connections links table transit backpressure decision guards calls refusals delivery forwarding events)
 set(router_folders ${mesh_folders} jobs pools stream_ends direct topics)
 set(routing_modules base envelope terminal gossip services streams mesh farm stream_ends direct topics router)
 set(daemon_folders admin certificates discovery dns streams)
@@ -99,8 +99,8 @@ jetway_room(router/topics hot jetway_stream_ends)
 jetway_room(router/control cold jetway_farm jetway_direct jetway_topics)
 jetway_room(router hot jetway_control)
 # Tests replace each of these files by one with a bug.
-set_source_files_properties(router/stream_ends/stream_access.cpp router/forwarding/forwarder_shortcut.cpp
-                            router/forwarding/confinement.cpp router/links/role_directory.cpp
+set_source_files_properties(router/stream_ends/stream_access.cpp router/forwarding/shortcut.cpp
+                            router/links/confined_links.cpp router/links/role_directory.cpp
                             PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 jetway_room(config rare jetway_router jetway_http library::yaml-cpp)
 jetway_room(protocols/ninep hot jetway_envelope)
@@ -145,8 +145,8 @@ if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug" AND NOT JETWAY_SANITIZE)
   set_source_files_properties(
     envelope/address.cpp envelope/cursor.cpp envelope/envelope.cpp envelope/frame.cpp
     terminal/output_queue.cpp terminal/session.cpp terminal/terminal.cpp
-    router/forwarding/decision.cpp router/forwarding/flow_control.cpp router/forwarding/forwarder.cpp
-    router/forwarding/transmitter.cpp router/links/peering.cpp router/table/route_table.cpp router/router.cpp
+    router/decision/decision.cpp router/backpressure/backpressure.cpp router/forwarding/forwarder.cpp
+    router/transit/transmitter.cpp router/links/peering.cpp router/table/route_table.cpp router/router.cpp
     router/calls/calls.cpp router/calls/in_flight.cpp router/table/service_balance.cpp
     runtime/io/sockets/socket_stream.cpp runtime/io/tls/tls_stream.cpp runtime/daemon/carriers.cpp
     protocols/http/websocket.cpp protocols/http/websocket_message.cpp

@@ -16,7 +16,7 @@
 #include "base/report.h"
 #include "gossip/gossip.h"
 #include "router/connections/client_sessions.h"
-#include "router/forwarding/forwarder.h"
+#include "router/forwarding/forwarding.h"
 #include "router/handover.h"
 #include "router/pools/farm.h"
 #include "router/services/local_services.h"
@@ -33,7 +33,7 @@ public:
         services::LocalServices& services;
         gossip::Gossip& gossip;
         RouteTable& table;
-        Forwarder& forwarder;
+        Forwarding& forwarding;
         Farm& farm;
         Returning& returning;
     };

@@ -8,12 +8,12 @@
 
 #include "router/connections/client_sessions.h"
 #include "router/delivery/delivery.h"
-#include "router/forwarding/confinement.h"
-#include "router/forwarding/protected_calls.h"
-#include "router/forwarding/transit.h"
+#include "router/guards/confinement.h"
+#include "router/guards/protected_calls.h"
 #include "router/jobs/job_keeper.h"
 #include "router/jobs/pool_jobs.h"
 #include "router/topics/kept_counts.h"
+#include "router/transit/transit.h"
 
 namespace jetway::router {
 

@@ -14,7 +14,7 @@
 
 #include "envelope/hello.h"
 #include "router/connections/client_admission.h"
-#include "router/forwarding/forwarder.h"
+#include "router/forwarding/forwarding.h"
 #include "router/graceful_restart.h"
 #include "router/links/revocations.h"
 #include "router/services/local_services.h"
@@ -29,7 +29,7 @@ public:
         const base::Instant& now;
         ConnectionTable& connections;
         services::LocalServices& services;
-        Forwarder& forwarder;
+        Forwarding& forwarding;
         Calls& calls;
         Farm& farm;
         GracefulRestart& restart;

@@ -41,7 +41,7 @@ Router::Router(Options options, base::Random random, base::Instant now,
       now_(now),
       connections_(options_.numbering),
       gossip_(options_.gossip, options_.machine, options_.incarnation),
-      restart_({options_, connections_, services_, gossip_, table_, forwarder_, farm_,
+      restart_({options_, connections_, services_, gossip_, table_, forwarding_, farm_,
                 availability_.returning()}),
       limits_(options_, connections_, feed_.reports(),
               [this](Connection& connection, const std::string& why) {
@@ -55,25 +55,26 @@ Router::Router(Options options, base::Random random, base::Instant now,
                services_),
       table_(options_.machine),
       paths_(peering_.neighbours(), table_, gossip_, &tunnels_, &options_.hop_limit),
-      forwarder_(options_, connections_, peering_.neighbours(), table_, paths_, calls_,
-                 availability_, services_.attachments(),
-                 [this](const envelope::EnvelopeView& request, const Transit& transit) {
-                     has_news_ = true;
-                     return requests_.on_envelope(request, transit, now_);
-                 }),
-      calls_(options_, connections_, forwarder_.destinations(), forwarder_.counters(), forwarder_),
-      farm_({options_, connections_, forwarder_.destinations(), availability_, services_,
-             forwarder_.counters(), calls_, forwarder_, feed_.reports()},
+      forwarding_(options_, connections_, peering_.neighbours(), table_, paths_, calls_,
+                  availability_, services_.attachments(),
+                  [this](const envelope::EnvelopeView& request, const Transit& transit) {
+                      has_news_ = true;
+                      return requests_.on_envelope(request, transit, now_);
+                  }),
+      calls_(options_, connections_, forwarding_.destinations(), forwarding_.counters(),
+             forwarding_.outlet()),
+      farm_({options_, connections_, forwarding_.destinations(), availability_, services_,
+             forwarding_.counters(), calls_, forwarding_.outlet(), feed_.reports()},
             now),
-      clients_({options_, now_, connections_, services_, forwarder_, calls_, farm_, restart_,
+      clients_({options_, now_, connections_, services_, forwarding_, calls_, farm_, restart_,
                 revocations(), std::bind_front(&Router::close, this), [this] { refresh(); },
                 [this] { record_services(); }}),
       streams_(options_, connections_, paths_, gossip_, traffic_),
       stream_transport_(options_, gossip_, paths_, streams_, tunnels_, now_,
                         base::Random(base::Random(random).next())),
       topics_({options_, now_, connections_, gossip_, paths_, stream_transport_,
-               forwarder_.refusal_log()}),
-      stream_ends_({options_, now_, services_, streams_, forwarder_, calls_, stream_transport_,
+               forwarding_.refusal_log()}),
+      stream_ends_({options_, now_, services_, streams_, forwarding_, calls_, stream_transport_,
                     limits_, feed_.reports(), availability_,
                     std::bind_front(&Topics::on_feed, &topics_)}),
       direct_paths_({{options_, connections_, limits_, traffic_, feed_.reports()},
@@ -82,7 +83,7 @@ Router::Router(Options options, base::Random random, base::Instant now,
                      records_.exchange(),
                      table_,
                      paths_,
-                     forwarder_,
+                     forwarding_,
                      stream_transport_,
                      now_,
                      std::bind_front(&Router::close, this),
@@ -100,7 +101,7 @@ Router::Router(Options options, base::Random random, base::Instant now,
                  services_.registrations(),
                  services_.drains(),
                  paths_,
-                 forwarder_,
+                 forwarding_,
                  calls_,
                  farm_,
                  history_,
@@ -114,10 +115,10 @@ Router::Router(Options options, base::Random random, base::Instant now,
                  &records_,
                  &direct_paths_,
                  &topics_},
-                forwarder_) {
+                forwarding_) {
     calls_.attach(farm_);
-    forwarder_.addresses().set_request_reader(traits_of_request);
-    forwarder_.delivery().start(options_.flow_secret ^ base::Random(random).next(), now);
+    forwarding_.addresses().set_request_reader(traits_of_request);
+    forwarding_.delivery().start(options_.flow_secret ^ base::Random(random).next(), now);
     calls_.tracer().seed(random);
     streams_.set_tracer(calls_.tracer());
     options_.access.roles = records_.roles().lookup();
@@ -213,7 +214,7 @@ void Router::on_bytes(TerminalId id, base::ByteView bytes,
     const std::uint64_t pongs = connection->terminal.counters().pongs;
     const bool was_silent = connection->terminal.silent();
     connection->terminal.on_bytes(bytes, owner, now, *this);
-    forwarder_.end_run();
+    forwarding_.shortcut().end_run();
     if (connection->terminal.output().has_waiting()) {  // a PONG
         connections_.list_for_write(*connection);
     }
@@ -253,8 +254,8 @@ void Router::on_closed(TerminalId id, const std::string& why, base::Instant now)
         }
         on_ended(*connection);
         if (!connection->terminal.is_router()) {
-            forwarder_.counters().gone.received += connection->forwarding.envelopes_in;
-            forwarder_.counters().gone.delivered += connection->forwarding.envelopes_out;
+            forwarding_.counters().gone.received += connection->forwarding.envelopes_in;
+            forwarding_.counters().gone.delivered += connection->forwarding.envelopes_out;
         }
         traffic_.ended(*connection);
         connections_.erase(id);
@@ -280,7 +281,7 @@ void Router::on_ended(Connection& connection) {
     clients_.on_ended(connection);
     services_.detach_all(terminal.id());
     record_services();
-    forwarder_.flow().forget({.service = terminal.id(), .link = 0});
+    forwarding_.backpressure().forget({.service = terminal.id(), .link = 0});
     farm_.pools().on_client_ended(connection, now_);
     topics_.on_client_ended(terminal.id());
     if (connection.kind != LinkKind::ordinary) {
@@ -371,7 +372,7 @@ bool Router::defers_second_connections() const {
 
 void Router::on_link_resumed(const Neighbour& neighbour) {
     gossip_.on_link_resumed(neighbour.id, now_);
-    forwarder_.flow().on_link_resumed(neighbour, now_);
+    forwarding_.backpressure().on_link_resumed(neighbour, now_);
     records_.exchange().compare(neighbour);
 }
 
@@ -395,21 +396,21 @@ void Router::on_link_down(Neighbour neighbour, const std::string& code, bool by_
     if (code == "shutdown" && availability_.is_restarting(neighbour.machine, now_)) {
         availability_.returning().renew_all(now_);
         refresh();
-        forwarder_.on_table_changed(now_);
+        forwarding_.on_table_changed(now_);
     }
-    forwarder_.on_link_down(
+    forwarding_.forwarder().on_link_down(
         neighbour, [this] { refresh(); }, now_);
 }
 
 void Router::on_tunnel_down(Neighbour tunnel, const base::Error* failure) {
     stream_transport_.on_tunnel_down(tunnel.machine, failure);
-    forwarder_.on_link_down(
+    forwarding_.forwarder().on_link_down(
         tunnel, [this] { refresh(); }, now_);
 }
 
 void Router::review_tunnels() {
     tunnels_.review(
-        table_, [this](Neighbour& tunnel) { forwarder_.reroute(tunnel, now_); }, now_);
+        table_, [this](Neighbour& tunnel) { forwarding_.forwarder().reroute(tunnel, now_); }, now_);
 }
 
 // No router lowers the incarnation of its catalog.
@@ -450,8 +451,8 @@ bool Router::is_name_held(const envelope::Hello& hello) const {
     if (table_.behind(gossip_, services_) > 0) {
         refresh();
     }
-    if (connection.arrival.claims.limits || !forwarder_.take_shortcut(connection, frame, now_)) {
-        forwarder_.on_envelope(connection, frame, now_);
+    if (connection.arrival.claims.limits || !forwarding_.shortcut().take(connection, frame, now_)) {
+        forwarding_.on_envelope(connection, frame, now_);
     }
     requests_.answer_waiting(now_);
 }
@@ -470,16 +471,16 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
 
 [[gnu::noinline]] void Router::on_other_frame(Connection& connection,
                                               const envelope::Frame& frame) {
-    forwarder_.end_run();
+    forwarding_.shortcut().end_run();
     has_news_ = has_news_ || (frame.kind != Kind::ack && frame.kind != Kind::stream &&
                               frame.kind != Kind::progress);
     if (connection.arrival.claims.limits && connection.terminal.is_router()) {
         if (const Refused why = why_not_confined_frame(connection, frame)) {
             has_news_ = true;
             ++connection.terminal.counters().refused;
-            return forwarder_.refusal_log().note(Refusal::forbidden, "router",
-                                                 connection.terminal.peer_machine(),
-                                                 connection.terminal.name(), *why, now_);
+            return forwarding_.refusal_log().note(Refusal::forbidden, "router",
+                                                  connection.terminal.peer_machine(),
+                                                  connection.terminal.name(), *why, now_);
         }
     }
     switch (frame.kind) {
@@ -585,10 +586,10 @@ void Router::on_hold(Connection& connection, const envelope::Frame& frame) {
         ++connection.terminal.counters().skipped;
     } else if (frame.kind == Kind::hold) {
         refresh();
-        forwarder_.flow().held().on_hold(*neighbour, *destination, now_,
-                                         envelope::read_allowance(frame.body));
+        forwarding_.backpressure().held().on_hold(*neighbour, *destination, now_,
+                                                  envelope::read_allowance(frame.body));
     } else {
-        forwarder_.flow().held().on_resume(*neighbour, *destination, now_);
+        forwarding_.backpressure().held().on_resume(*neighbour, *destination, now_);
     }
 }
 
@@ -661,9 +662,9 @@ void Router::refresh() {
     table_.update(gossip_, services_, &availability_, now_);
     stream_ends_.on_table_changed();
     has_new_domains_ = has_new_domains_ || domains != table_.domains_version();
-    forwarder_.on_table_changed(now_);
+    forwarding_.on_table_changed(now_);
     for (const LinkId link : peering_.suspects()) {
-        forwarder_.reroute(*peering_.neighbours().find(link), now_);
+        forwarding_.forwarder().reroute(*peering_.neighbours().find(link), now_);
     }
     review_tunnels();
 }
@@ -705,8 +706,8 @@ void Router::on_deadline(base::Instant now) {
     records_.on_deadline(now);
     gossip_.on_deadline(now);
     record({Event::deadline, {}, {}});
-    if (forwarder_.waiting() > 0 || !farm_.pools().empty() ||
-        forwarder_.discards().next_deadline() <= now) {
+    if (forwarding_.waiting() > 0 || !farm_.pools().empty() ||
+        forwarding_.discards().next_deadline() <= now) {
         refresh();
     }
     if (availability_.machines().next_sweep() <= now) {
@@ -721,7 +722,7 @@ void Router::on_deadline(base::Instant now) {
         review_tunnels();
     }
     calls_.on_deadline(now);
-    forwarder_.on_deadline(now);
+    forwarding_.on_deadline(now);
 }
 
 // Called when a deadline comes late. Then this process was paused and could not hear its peers, so
@@ -742,14 +743,14 @@ void Router::excuse_silence() {
 }
 
 base::Instant Router::next_deadline() const {
-    if (forwarder_.has_pieces_due() ||
+    if (forwarding_.has_pieces_due() ||
         (!streams_.queues().empty() && streams_.queues().has_due())) {
         return now_;
     }
     return std::min({connections_.next_deadline(),
                      peering_.next_deadline(),
                      gossip_.next_deadline(),
-                     forwarder_.next_deadline(),
+                     forwarding_.next_deadline(),
                      calls_.next_deadline(),
                      farm_.pools().next_deadline(),
                      services_.next_drain_check(),
@@ -757,7 +758,7 @@ base::Instant Router::next_deadline() const {
                      services_.next_probe(),
                      feed_.next_deadline(),
                      availability_.machines().next_sweep(),
-                     forwarder_.refusal_log().next_report(),
+                     forwarding_.refusal_log().next_report(),
                      requests_.next_deadline(),
                      tunnels_.next_deadline(),
                      tunnels_.next_review(),
@@ -773,22 +774,22 @@ base::Instant Router::next_deadline() const {
 // into events.
 void Router::collect_events() {
     feed_.report_changes(history_);
-    const FlowControl& flow = forwarder_.flow();
-    if (feed_.wants_holds(!flow.empty() || flow.has_queue_holds(), now_)) {
-        EventFeed::Held held =
-            held_now(flow, connections_, peering_.neighbours(), services_.attachments(), options_);
+    const Backpressure& backpressure = forwarding_.backpressure();
+    if (feed_.wants_holds(!backpressure.empty() || backpressure.has_queue_holds(), now_)) {
+        EventFeed::Held held = held_now(backpressure, connections_, peering_.neighbours(),
+                                        services_.attachments(), options_);
         farm_.add_holds(held);
         feed_.report_holds(held, now_);
     }
     const auto add = [this](std::vector<base::Report> more) {
         std::move(more.begin(), more.end(), std::back_inserter(feed_.reports()));
     };
-    if (forwarder_.refusal_log().next_report() <= now_) {
-        add(forwarder_.refusal_log().take_reports(now_));
+    if (forwarding_.refusal_log().next_report() <= now_) {
+        add(forwarding_.refusal_log().take_reports(now_));
     }
     // These lists are nearly always empty, and g++ would call a destructor twice for each.
     const auto add_all = [&]() __attribute__((flatten)) {
-        add(forwarder_.answer_watch().take_reports());
+        add(forwarding_.answer_watch().take_reports());
         add(calls_.take_breaker_reports());
         add(farm_.jobs().owned().take_reports());
         add(gossip_.take_reports());
@@ -845,16 +846,17 @@ void Router::end_turn(base::Instant now) {
     });
     // Calls wait only for a service that the table has had.
     const bool may_wait = options_.wait > base::Duration{} || !options_.issuer.empty();
-    if (may_wait || forwarder_.waiting() > 0 || !forwarder_.flow().empty() || may_reroute ||
-        peering_.neighbours().has_tunnels() || forwarder_.delivery().next_deadline() <= now ||
+    if (may_wait || forwarding_.waiting() > 0 || !forwarding_.backpressure().empty() ||
+        may_reroute || peering_.neighbours().has_tunnels() ||
+        forwarding_.delivery().next_deadline() <= now ||
         availability_.returning().needs_update(gossip_, now) ||
         table_.backlog(services_) > most_changes) {
         refresh();
     }
-    forwarder_.flow_turn(now);
+    forwarding_.turn(now);
     collect_events();
     requests_.end_turn(now);
-    forwarder_.send_pieces(now);
+    forwarding_.send_pieces(now);
     streams_.queues().send(now);
 }
 
@@ -910,7 +912,7 @@ Router::Effects Router::take_effects() {
     effects.has_new_document = records_.take_new_document();
     effects.writes = connections_.take_writes();
     review_output(effects.writes);
-    effects.pauses = forwarder_.flow().take_pauses();
+    effects.pauses = forwarding_.backpressure().take_pauses();
     effects.closes = connections_.take_closes();
     if (services_.next_probe() <= now_) {
         effects.probes = services_.begin_probes(now_);
@@ -939,7 +941,7 @@ void Router::reconfigure(Options options, base::Instant now) {
     options.relays = options.relays && !options.access.is_confined &&
                      !records_.roles().own_claims().is_ephemeral;
     std::swap(options_, options);
-    forwarder_.on_options_changed(options_.access != options.access, now);
+    forwarding_.on_options_changed(options_.access != options.access, now);
     gossip_.set_options(options_.gossip, now);
     set_gossip_rules();
     connections_.for_each([this](Connection& connection) {

@@ -33,7 +33,7 @@
 #include "router/direct/direct_paths.h"
 #include "router/events/event_feed.h"
 #include "router/events/history.h"
-#include "router/forwarding/forwarder.h"
+#include "router/forwarding/forwarding.h"
 #include "router/forwarding/stream_forwarder.h"
 #include "router/graceful_restart.h"
 #include "router/links/connection_limits.h"
@@ -82,7 +82,7 @@ public:
     struct Effects {
         std::vector<std::size_t> dials;        // configured links to dial, by index
         std::vector<TerminalId> writes;        // terminals with something in their output()
-        std::vector<Forwarder::Pause> pauses;  // services to stop reading from, or to read again
+        std::vector<Backpressure::Pause> pauses;  // services to stop reading from, or to read again
         std::vector<TerminalId> closes;        // write their output(), close them, call on_closed()
         std::vector<InstanceProbe> probes;     // call on_probed() when it is known how they ended
         std::vector<Connect> connects;
@@ -105,7 +105,7 @@ public:
     }
     // The same, but byte streams may have had traffic, too.
     bool has_only_streamed() const {
-        return !has_news_ && forwarder_.is_idle() && calls_.is_idle() && farm_.is_idle() &&
+        return !has_news_ && forwarding_.is_idle() && calls_.is_idle() && farm_.is_idle() &&
                !paths_.has_news() && !tunnels_.has_opens() && !feed_.has_reports() &&
                topics_.is_idle();
     }
@@ -122,18 +122,19 @@ public:
     // The earliest of the deadlines that envelopes and ACKs can set.
     base::Instant forwarding_deadline() const {
         return std::min({connections_.next_deadline(), peering_.next_ack(),
-                         calls_.in_flight().next_deadline(), forwarder_.refusal_log().next_report(),
-                         tunnels_.next_deadline(), forwarder_.backlogs().next_deadline()});
+                         calls_.in_flight().next_deadline(),
+                         forwarding_.refusal_log().next_report(), tunnels_.next_deadline(),
+                         forwarding_.backlogs().next_deadline()});
     }
 
     // The number of envelopes whose time isn't measured yet. If there are any at the end of a turn,
     // the daemon calls turn_took(), with the time from reading the turn's first bytes to handing
     // the last ones to the system.
     std::uint64_t unmeasured() const {
-        return forwarder_.passage().unmeasured(forwarder_.counters());
+        return forwarding_.passage().unmeasured(forwarding_.counters());
     }
     void turn_took(base::Duration time) {
-        forwarder_.passage().count_turn(time, forwarder_.counters());
+        forwarding_.passage().count_turn(time, forwarding_.counters());
     }
 
     // The queue of a terminal, or nullptr if the terminal is gone.
@@ -270,7 +271,7 @@ public:
     // A clock that runs during a turn. Trace reports use it to say how long an envelope was here.
     void set_clock(std::function<base::Instant()> clock) {
         calls_.tracer().set_clock(clock);
-        forwarder_.refuser().set_clock(std::move(clock));
+        forwarding_.refuser().set_clock(std::move(clock));
     }
     void set_tcp_sampler(Peering::TcpSampler sampler) {
         peering_.set_tcp_sampler(std::move(sampler));
@@ -337,26 +338,26 @@ public:
     void restore(const services::Decisions& decisions, base::Instant now);
 
     // See OwnServices::OnHttp. The callback must not call the router.
-    void on_http(Forwarder::OnHttp callback) {
-        forwarder_.own_services().on_http(std::move(callback));
+    void on_http(OwnServices::OnHttp callback) {
+        forwarding_.own_services().on_http(std::move(callback));
     }
     // Sends an envelope in the name of a service that this router has asked.
     void originate(const envelope::EnvelopeFields& fields, base::Instant now) {
         begin_call(now);
         refresh();
-        forwarder_.originate(fields, 0, now);
+        forwarding_.originate(fields, 0, now);
     }
     // The daemon has given up an envelope that it had taken.
     void discard(envelope::Discard discard, base::Instant now) {
         begin_call(now);
-        forwarder_.discards().report(std::move(discard), nullptr, now);
+        forwarding_.discards().report(std::move(discard), nullptr, now);
     }
     // Logs an error that has come for a part of the daemon, where nobody waits for it.
     void log_unreceived(const envelope::ErrorFields& error, std::string_view terminal,
                         base::Instant now) {
         begin_call(now);
-        forwarder_.refusal_log().note(refusal_of(error.code), error.destination, {}, terminal,
-                                      error.message + " (at " + error.at + ")", now);
+        forwarding_.refusal_log().note(refusal_of(error.code), error.destination, {}, terminal,
+                                       error.message + " (at " + error.at + ")", now);
     }
 
     // For tests and the simulator. `changed` is called at once for every machine whose selected
@@ -371,7 +372,7 @@ public:
     const NeighbourTable& neighbours() const { return peering_.neighbours(); }
     const services::LocalServices& services() const { return services_; }
     const Paths& paths() const { return paths_; }
-    const Forwarder& forwarder() const { return forwarder_; }
+    const Forwarding& forwarding() const { return forwarding_; }
     const Calls& calls() const { return calls_; }
     const Farm& farm() const { return farm_; }
     const Topics& topics() const { return topics_; }
@@ -455,7 +456,7 @@ private:
     MeshRecords records_;
     RouteTable table_;
     Paths paths_;
-    Forwarder forwarder_;
+    Forwarding forwarding_;
     Calls calls_;
     Farm farm_;
     LocalClients clients_;

@@ -7,7 +7,7 @@ void Router::announce_stop(base::Instant now) {
     begin_call(now);
     restart_.begin_stop(now);
     availability_.announce_stop();
-    forwarder_.on_table_changed(now);
+    forwarding_.on_table_changed(now);
     stream_ends_.send_callers_back();
     direct_paths_.announce_stop();
     gossip_.set_services([this](const auto& present) { return own_catalog(present); }, now);
@@ -18,7 +18,7 @@ bool Router::is_quiet(base::Duration quiet, base::Instant now) const {
     const topics::Unsent unsent = topics_.unsent();
     return unsent.for_clients == 0 && unsent.since == base::never &&
            (!unsent.has_new_name || peering_.neighbours().size() == 0) &&
-           !forwarder_.has_envelopes_under_way() && !tunnels_.has_unacknowledged() &&
+           !forwarding_.has_envelopes_under_way() && !tunnels_.has_unacknowledged() &&
            !direct_paths_.has_closing_link() &&
            std::ranges::count(stream_ends_.uses(), StreamUse::Purpose::call, &StreamUse::purpose) ==
                0 &&
@@ -28,7 +28,7 @@ bool Router::is_quiet(base::Duration quiet, base::Instant now) const {
 bool Router::hand_over_clients(base::Instant now) {
     begin_call(now);
     refresh();
-    const bool has_passed_on = forwarder_.pass_on_stranded(now);
+    const bool has_passed_on = forwarding_.forwarder().pass_on_stranded(now);
     // drained() waits for such a link, too. But the route is gone by then, and the wait would use up
     // the time that the other routers allow for the restart.
     bool has_stalled_link = false;
@@ -41,8 +41,8 @@ bool Router::hand_over_clients(base::Instant now) {
     if (!restart_.hand_over_clients(now)) {
         return false;
     }
-    forwarder_.flow().held().stop();
-    return has_passed_on && !has_stalled_link && forwarder_.flow().held().waiting() == 0 &&
+    forwarding_.backpressure().held().stop();
+    return has_passed_on && !has_stalled_link && forwarding_.backpressure().held().waiting() == 0 &&
            !tunnels_.has_unacknowledged() && topics_.unsent().since == base::never;
 }
 
@@ -65,9 +65,9 @@ void Router::begin_shutdown(base::Instant now) {
     // Envelopes that wait for another router would end with this one. Their senders must hear of it.
     refresh();
     availability_.stop();
-    forwarder_.delivery().stop(now);
+    forwarding_.delivery().stop(now);
     farm_.pools().stop(now);
-    forwarder_.on_table_changed(now);
+    forwarding_.on_table_changed(now);
     topics_.stop();
     tunnels_.stop();  // without a route back to here, nothing in them would be acknowledged
     direct_paths_.stop();
@@ -76,7 +76,7 @@ void Router::begin_shutdown(base::Instant now) {
 }
 
 bool Router::drained() const {
-    bool empty = forwarder_.waiting() == forwarder_.delivery().lanes().waiting();
+    bool empty = forwarding_.waiting() == forwarding_.delivery().lanes().waiting();
     connections_.for_each([&](const Connection& connection) {
         const terminal::Terminal& terminal = connection.terminal;
         empty = empty && (terminal.for_streams() || terminal.output().size() == 0);
@@ -90,7 +90,7 @@ void Router::end_shutdown(base::Instant now) {
     begin_call(now);
     refresh();
     restart_.report_unread(feed_.reports());
-    forwarder_.refuse_unacknowledged(now);
+    forwarding_.refuse_unacknowledged(now);
     requests_.dismiss_own_followers(now);
     connections_.for_each([&](Connection& connection) {
         if (connection.terminal.state() != terminal::State::closing) {

@@ -177,7 +177,7 @@ void AgentDeparture::add_small_envelopes(router::Outbound& outbound) const {
     for (const router::LinkId id : links.without_routes()) {
         add(*links.find(id));
     }
-    outbound.has_envelopes |= server_.router().forwarder().has_envelopes_under_way();
+    outbound.has_envelopes |= server_.router().forwarding().has_envelopes_under_way();
 }
 
 void AgentDeparture::deliver(const RouterOrder& order) {

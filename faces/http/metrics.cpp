@@ -59,7 +59,7 @@ public:
         times();
         terminals();
         requests();
-        flow();
+        backpressure();
         links();
         direct_links();
         routes();
@@ -272,7 +272,7 @@ private:
                 number(requests, "microseconds") * micro);
     }
 
-    void flow() {
+    void backpressure() {
         const Json& holds = at(all_, "holds");
         gauge("jetway_held_destinations", "Destinations that a neighbour told to hold.",
               number(holds, "destinations"));

@@ -16,8 +16,8 @@
 #include "router/calls/request_log.h"
 #include "router/calls/service_meters.h"
 #include "router/calls/tracer.h"
-#include "router/forwarding/access_check.h"
-#include "router/forwarding/decision.h"
+#include "router/decision/decision.h"
+#include "router/guards/access_check.h"
 #include "router/table/availability.h"
 
 namespace jetway::router {

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "router/calls/tracer.h"
-#include "router/forwarding/transit.h"
+#include "router/transit/transit.h"
 
 namespace jetway::router {
 

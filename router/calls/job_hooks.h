@@ -19,13 +19,14 @@
 
 #include "envelope/call.h"
 #include "envelope/flow.h"
+#include "router/backpressure/backpressure.h"
 #include "router/calls/request_notice.h"
-#include "router/forwarding/decision.h"
-#include "router/forwarding/flow_control.h"
+#include "router/decision/decision.h"
+#include "router/guards/confinement.h"
 
 namespace jetway::router {
 
-class JobHooks {
+class JobHooks : public AwaitedOutcomes {
 public:
     // Routers report so often that they still have a job or its answer.
     static constexpr base::Duration beat_interval = std::chrono::seconds(1);
@@ -36,8 +37,6 @@ public:
         TerminalId worker = 0;       // if that is on this machine
         bool is_protected = false;
     };
-
-    virtual ~JobHooks() = default;
 
     // --- These may take the envelope, and then return true.
 
@@ -96,20 +95,13 @@ public:
     virtual std::size_t waiting() const { return 0; }
     virtual bool has_answer_under_way() const { return false; }
     virtual std::optional<Running> running(const envelope::RequestKey&) const { return {}; }
-    // Whether the tag of this answer names a job with that request. Nothing if it names no job.
-    virtual std::optional<bool> awaits_outcome(const Transit&, const envelope::RequestKey&) {
-        return {};
-    }
-    virtual bool awaits_answer(const envelope::RequestKey&, std::string_view /*machine*/) const {
-        return false;
-    }
     // For a router that stops: true if the farm hands this job over by itself.
     virtual bool owns(const JobMark&) const { return false; }
     // It removes and returns the queued jobs that are wanted.
     virtual std::deque<WaitingQueue::Entry> take_waiting(const WaitingQueue::Filter&) { return {}; }
 };
 
-// Sends jobs, outcomes and notices. Forwarder implements it.
+// Sends jobs, outcomes and notices. JobCarrier implements it.
 class JobOutlet {
 public:
     struct Receiver {
@@ -142,7 +134,7 @@ public:
     virtual void ask_for_work(TerminalId client, base::Instant now) = 0;
     // Tells the sender of a job that it has ended.
     virtual void settle(const ReportTo& to, const envelope::Fate& fate, base::Instant now) = 0;
-    virtual FlowControl& flow() = 0;
+    virtual Backpressure& backpressure() = 0;
 };
 
 }  // namespace jetway::router

@@ -6,7 +6,7 @@
 
 #include "envelope/notice.h"
 #include "envelope/request_key.h"
-#include "router/forwarding/transit.h"
+#include "router/transit/transit.h"
 
 namespace jetway::router {
 

@@ -4,7 +4,7 @@
 //
 // Promises: the result is never too low, so a client that is frozen or far away has a bound, too.
 // Each report corrects it, so nothing drifts.
-// Left to others: Backlogs asks the client, and FlowControl holds the senders.
+// Left to others: Backlogs asks the client, and Backpressure holds the senders.
 #pragma once
 
 #include <map>

@@ -64,7 +64,8 @@ struct ForwardingState {
     ClientWork work;
     ClientBacklog backlog;
     ClientFlows flows;
-    std::uint64_t missed_events = 0;  // copies that it lost because it was stalled: see FlowControl
+    std::uint64_t missed_events =
+        0;  // copies that it lost because it was stalled: see Backpressure
     // Services that it has detached. It may still owe answers in their names.
     std::deque<std::string> detached;
     std::string allowed_destination;  // the last destination that its terminal's rules allowed

@@ -56,7 +56,7 @@ struct Options {
     std::size_t terminals = 4'096;  // limits.terminals: open connections
     std::size_t history = 65'536;   // route changes to remember
     bool insecure = false;          // it accepts other machines without TLS
-    bool takes_shortcuts = true;    // off only in tests: see forwarder_shortcut.cpp
+    bool takes_shortcuts = true;    // off only in tests: see shortcut.cpp
     bool are_terminals_bound_by_files = false;  // the limit on open files has set `terminals`
     std::vector<ConfiguredService> services;
     std::vector<ConfiguredLink> links;

@@ -14,7 +14,7 @@
 #include "router/control/rows.h"
 #include "router/events/event_feed.h"
 #include "router/events/history.h"
-#include "router/forwarding/forwarder.h"
+#include "router/forwarding/forwarding.h"
 #include "router/links/connection_limits.h"
 #include "router/links/dial_schedule.h"
 #include "router/links/revocations.h"
@@ -61,7 +61,7 @@ struct RouterState {
     const Registrations& registrations;
     const Drains& drains;
     const Paths& paths;
-    const Forwarder& forwarder;
+    const Forwarding& forwarding;
     const Calls& calls;
     const Farm& farm;
     const History& history;
@@ -135,7 +135,7 @@ nlohmann::ordered_json path_json(const RouterState& router, const MachineEntry* 
 nlohmann::ordered_json requests_json(const RequestQueue& queue);
 nlohmann::ordered_json certificate_json(const ProcessFigures& figures);
 nlohmann::ordered_json mesh_config_json(const ProcessFigures& figures);
-nlohmann::ordered_json holds_json(const Forwarder& forwarder);
+nlohmann::ordered_json holds_json(const Forwarding& forwarding);
 nlohmann::ordered_json streams_json(const StreamCounters& counters);
 // In microseconds: smoothed, variation, least, last, samples. Null if none was measured yet.
 nlohmann::ordered_json round_trip_json(const terminal::RoundTrip& round_trip);

@@ -10,7 +10,7 @@ namespace jetway::router {
 namespace {
 
 std::string source_of_policy(const RouterState& router, const ServiceEntry& service) {
-    if (router.forwarder.table().has_commanded_policy(service.name)) {
+    if (router.forwarding.table().has_commanded_policy(service.name)) {
         return "a command at " + service.policy_machine;
     }
     return router.options.shared_policies.by_service.contains(service.name)
@@ -23,7 +23,7 @@ void add_policy_settings(Rows& rows, const RouterState& router) {
     for (const auto& [service, policy] : router.options.shared_policies.by_service) {
         policies[service] = {policy.text(), "mesh.yml"};
     }
-    router.forwarder.table().for_each_service([&](const ServiceEntry& service) {
+    router.forwarding.table().for_each_service([&](const ServiceEntry& service) {
         if (service.policy_revision > 0) {
             policies[service.name] = {service.policy->text(), source_of_policy(router, service)};
         }

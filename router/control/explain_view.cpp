@@ -204,11 +204,11 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
     const envelope::Address address = envelope::split_address(destination);
     base::Bytes headers;
     const envelope::EnvelopeView asked_for = envelope_of(request, headers);
-    const RouteTable& table = router.forwarder.table();
-    Destination to = router.forwarder.destinations().resolve(destination, nullptr);
+    const RouteTable& table = router.forwarding.table();
+    Destination to = router.forwarding.destinations().resolve(destination, nullptr);
     const Takes what = to.service != nullptr ? to.service->takes() : Takes::envelopes;
     if (what == Takes::envelopes) {
-        to = router.forwarder.destinations().resolve(destination, &asked_for);
+        to = router.forwarding.destinations().resolve(destination, &asked_for);
     }
     const bool has_http_rules = what == Takes::streams && to.service->http &&
                                 address.machine.empty() && to.service->policy->has_http_rules();
@@ -220,9 +220,9 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
     const ServiceEntry* service = to.service;
     Decision decision =
         what == Takes::envelopes
-            ? router.forwarder.decide(destination, router.now, &asked_for)
-            : router.forwarder.decider(asked_for, router.now)
-                  .for_stream(router.forwarder.destinations(), target, what, {}, to.wanted);
+            ? router.forwarding.decide(destination, router.now, &asked_for)
+            : router.forwarding.decider(asked_for, router.now)
+                  .for_stream(router.forwarding.destinations(), target, what, {}, to.wanted);
     const services::Policy* pool =
         router.farm.pools().policy_of(service != nullptr ? service->name : address.service);
     if (pool != nullptr && what == Takes::envelopes) {
@@ -320,7 +320,7 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
         const auto add = [&](std::string_view terminal, std::string_view neighbour,
                              std::uint16_t cost, std::uint16_t hops, bool chosen,
                              const std::string& reason, base::Duration age, TerminalId by) {
-            const FlowControl& holds = router.forwarder.flow();
+            const Backpressure& holds = router.forwarding.backpressure();
             candidates.push_back(
                 {{"machineId", view.machine},
                  {"terminal", terminal},

@@ -105,7 +105,7 @@ void list_attempts(const RouterState& router, JobList& jobs, JobList& attempts) 
 
 void list_jobs_without_ticket(const RouterState& router, JobList& jobs) {
     router.farm.pools().running().jobs().for_each([&](const PoolJob& job) {
-        const MachineEntry* machine = router.forwarder.table().machine(job.machine);
+        const MachineEntry* machine = router.forwarding.table().machine(job.machine);
         const bool is_listed_there = machine != nullptr && !machine->self && machine->reachable();
         if (job.attempt == 0 && !job.is_watched && !is_listed_there && jobs.admits(job.service)) {
             jobs.add({without_alias({job.service, job.source, job.answer_to, job.id}),

@@ -62,10 +62,10 @@ Rows service_rows(const RouterState& router) {
             services[name].pending += backlog.pending.count;
         }
     });
-    for (const auto& [name, refused] : router.forwarder.refused_by_service()) {
+    for (const auto& [name, refused] : router.forwarding.refused_by_service()) {
         services[name].refused = &refused;
     }
-    for (const auto& [name, results] : router.forwarder.backlogs().results()) {
+    for (const auto& [name, results] : router.forwarding.backlogs().results()) {
         if (services.contains(name) || results.discarded + results.failed > 0) {
             services[name].results = results;
         }
@@ -84,7 +84,7 @@ Rows service_rows(const RouterState& router) {
 }  // namespace
 
 Answer answer_ledger(const RouterState& router, const ControlRequest& /*request*/) {
-    const Counters& counters = router.forwarder.counters();
+    const Counters& counters = router.forwarding.counters();
     Counters::Gone gone = counters.gone;
     for (const LinkId id : router.neighbours.without_routes()) {
         gone.received += router.neighbours.find(id)->envelopes_in;
@@ -96,7 +96,7 @@ Answer answer_ledger(const RouterState& router, const ControlRequest& /*request*
         {"received", counters.received},      {"originated", counters.originated},
         {"returned", counters.returned},      {"forwarded", counters.forwarded},
         {"delivered", counters.delivered},    {"refused", refusals(counters.refused)},
-        {"handedOver", counters.handed_over}, {"waiting", router.forwarder.waiting()}};
+        {"handedOver", counters.handed_over}, {"waiting", router.forwarding.waiting()}};
     answer["taken"] = counters.by_router;
     answer["reflected"] = counters.by_loopback;
     answer["gone"] = {

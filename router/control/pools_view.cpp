@@ -43,7 +43,7 @@ struct Pool {
 std::map<std::string, Pool> find_pools(const RouterState& router) {
     const WorkerPools& pools = router.farm.pools();
     std::map<std::string, Pool> all;
-    router.forwarder.table().for_each_service([&](const ServiceEntry& service) {
+    router.forwarding.table().for_each_service([&](const ServiceEntry& service) {
         if (pools.policy_of(service.name) == nullptr) {
             return;
         }
@@ -56,7 +56,7 @@ std::map<std::string, Pool> find_pools(const RouterState& router) {
     });
     const JobKeeper& keeper = pools.keeper();
     for (const std::string& name :
-         unlisted_pools(router.forwarder.table(), keeper.peers().availability().machines())) {
+         unlisted_pools(router.forwarding.table(), keeper.peers().availability().machines())) {
         all.try_emplace(name);
     }
     for (const auto& [id, answer] : keeper.answers().all()) {
@@ -139,16 +139,16 @@ Json pools_json(const RouterState& router, std::string_view service) {
                  {"failingMs", age_ms(record.first_failure_at)},
                  {"lastSuccessMs", age_ms(record.success_at)}});
         }
-        const ServiceEntry* known = router.forwarder.table().service(name);
+        const ServiceEntry* known = router.forwarding.table().service(name);
         const auto lacks_slots = [&router](const Offer& one) {
             return one.reach != nullptr && !is_pooled(one) &&
-                   router.forwarder.table().machine_at(one.machine).self;
+                   router.forwarding.table().machine_at(one.machine).self;
         };
         Json servers = Json::array();
         for (const Offer& one :
              known != nullptr ? std::span(known->offers) : std::span<const Offer>()) {
             if (one.reach != nullptr && is_pooled(one) &&
-                router.forwarder.table().machine_at(one.machine).self) {
+                router.forwarding.table().machine_at(one.machine).self) {
                 servers.push_back({{"address", one.reach->address.text()}, {"up", one.up()}});
             }
         }
@@ -172,7 +172,7 @@ Json pools_json(const RouterState& router, std::string_view service) {
              {"blockedByAnswers", pool.is_blocked},
              {"blockedByMemory",
               pool.backlog.jobs > 0 &&
-                  !router.farm.jobs().owned().has_room(router.forwarder.table().service(name))}});
+                  !router.farm.jobs().owned().has_room(router.forwarding.table().service(name))}});
     }
     return answer;
 }

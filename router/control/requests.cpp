@@ -57,9 +57,9 @@ ControlRequest from_envelope(ControlRequest request, const RouterState& router,
 
 }  // namespace
 
-std::optional<Forwarder::NotTaken> Requests::on_envelope(const envelope::EnvelopeView& request,
-                                                         const Transit& transit,
-                                                         base::Instant now) {
+std::optional<OwnServices::NotTaken> Requests::on_envelope(const envelope::EnvelopeView& request,
+                                                           const Transit& transit,
+                                                           base::Instant now) {
     state_.now = now;
     const std::string_view to = request.answer_to();
     const envelope::Address address = envelope::split_address(to);
@@ -68,7 +68,7 @@ std::optional<Forwarder::NotTaken> Requests::on_envelope(const envelope::Envelop
         return std::nullopt;  // routers could answer each other for ever
     }
     if (to.size() + request.id.size() + request.data.size() > longest_request) {
-        return Forwarder::NotTaken{Refusal::too_large, too_long_request()};
+        return OwnServices::NotTaken{Refusal::too_large, too_long_request()};
     }
     const RequestQueue::Asker asker = asker_of(request, transit);
     const Make make = begin(request, transit, asker);
@@ -83,7 +83,7 @@ std::optional<Forwarder::NotTaken> Requests::on_envelope(const envelope::Envelop
         return answer ? send(answer_to, *answer) : answered_elsewhere;
     };
     const std::optional<std::string> full = queue_.add(asker, work, now);
-    return full ? std::optional(Forwarder::NotTaken{Refusal::overloaded, *full}) : std::nullopt;
+    return full ? std::optional(OwnServices::NotTaken{Refusal::overloaded, *full}) : std::nullopt;
 }
 
 // Who shares a turn with whom: see RequestQueue.
@@ -263,12 +263,12 @@ base::Result<Requests::Make> Requests::trace(const envelope::EnvelopeView& envel
         return Error{"unsupported", "a confined machine traces no path for others"};
     }
     // The path of a connection, and that to a machine, ends at a router.
-    const RouteTable& table = state_.forwarder.table();
+    const RouteTable& table = state_.forwarding.table();
     const ServiceEntry* service = table.service(envelope::split_address(destination).service);
     if (service != nullptr && service->takes() != Takes::envelopes) {
         const Decision decision =
-            state_.forwarder.decider(envelope, state_.now)
-                .for_stream(state_.forwarder.destinations(), destination, service->takes());
+            state_.forwarding.decider(envelope, state_.now)
+                .for_stream(state_.forwarding.destinations(), destination, service->takes());
         if (decision.outcome == Decision::Outcome::refused) {
             return Error{std::string(refusal_code(decision.refusal)),
                          std::string(decision.message)};
@@ -281,15 +281,15 @@ base::Result<Requests::Make> Requests::trace(const envelope::EnvelopeView& envel
     const std::string source(envelope.source.substr(0, envelope::max_address));
     return Make([this, source, destination](const AnswerTo& to) {
         const std::uint8_t nil = 0xc0;
-        forwarder_.originate({.source = source,
-                              .destination = destination,
-                              .reply_to = to.address,
-                              .id = to.id,
-                              .in_reply_to = {},
-                              .headers = {},
-                              .error = nullptr,
-                              .data = {&nil, 1}},
-                             envelope::flag::trace | envelope::flag::dry, state_.now);
+        forwarding_.originate({.source = source,
+                               .destination = destination,
+                               .reply_to = to.address,
+                               .id = to.id,
+                               .in_reply_to = {},
+                               .headers = {},
+                               .error = nullptr,
+                               .data = {&nil, 1}},
+                              envelope::flag::trace | envelope::flag::dry, state_.now);
         return std::nullopt;
     });
 }
@@ -306,7 +306,7 @@ std::function<bool()> Requests::awaited(const ControlRequest& request) {
         return [this, request, after,
                 seen = std::optional<std::pair<std::uint64_t, std::uint64_t>>()]() mutable {
             state_.services.refresh();
-            const RouteTable& table = state_.forwarder.table();
+            const RouteTable& table = state_.forwarding.table();
             const std::string_view service = request.text("service");
             const ServiceEntry* known = table.service(service);
             const std::pair<std::uint64_t, std::uint64_t> changes(
@@ -384,15 +384,15 @@ std::size_t Requests::send(const AnswerTo& to, const Answer& answer) {
                  .at = state_.options.machine,
                  .destination = to.destination};
     }
-    forwarder_.originate({.source = {},
-                          .destination = to.address,
-                          .reply_to = {},
-                          .id = {},
-                          .in_reply_to = to.id,
-                          .headers = {},
-                          .error = answer ? nullptr : &error,
-                          .data = answer ? base::ByteView(*answer) : base::ByteView()},
-                         0, state_.now);
+    forwarding_.originate({.source = {},
+                           .destination = to.address,
+                           .reply_to = {},
+                           .id = {},
+                           .in_reply_to = to.id,
+                           .headers = {},
+                           .error = answer ? nullptr : &error,
+                           .data = answer ? base::ByteView(*answer) : base::ByteView()},
+                          0, state_.now);
     return answer ? answer->size() : 0;
 }
 

@@ -34,14 +34,14 @@ public:
     static constexpr std::size_t answered_elsewhere = 4'096;
 
     // `forwarder` sends the answers. It must outlive this object.
-    Requests(RouterState state, Forwarder& forwarder)
-        : state_(std::move(state)), forwarder_(forwarder) {
+    Requests(RouterState state, Forwarding& forwarding)
+        : state_(std::move(state)), forwarding_(forwarding) {
         state_.requests = &queue_;
     }
 
     // Handles an envelope to `router@` this machine. Returns why it isn't taken, if it isn't.
-    std::optional<Forwarder::NotTaken> on_envelope(const envelope::EnvelopeView& request,
-                                                   const Transit& transit, base::Instant now);
+    std::optional<OwnServices::NotTaken> on_envelope(const envelope::EnvelopeView& request,
+                                                     const Transit& transit, base::Instant now);
     // Answers a request from this program at once. `who` needs the same rights as for an envelope.
     // Fails with `bad-envelope` if the answers come from other routers: such a request must be sent
     // as an envelope. The caller limits how often it asks.
@@ -103,7 +103,7 @@ private:
     std::size_t send(const AnswerTo& to, const Answer& answer);
 
     RouterState state_;
-    Forwarder& forwarder_;
+    Forwarding& forwarding_;
     Followers followers_;
     RequestQueue queue_;
     Storage* storage_ = nullptr;

@@ -207,7 +207,7 @@ struct LookupQuery {
 
 void add_usable_instances(Rows& rows, const RouterState& router, const ServiceEntry& known,
                           const LookupQuery& query) {
-    const RouteTable& table = router.forwarder.table();
+    const RouteTable& table = router.forwarding.table();
     std::uint32_t last = UINT32_MAX;
     for (const Offer& offer : known.offers) {
         const MachineEntry& machine = table.machine_at(offer.machine);
@@ -251,7 +251,7 @@ void add_usable_instances(Rows& rows, const RouterState& router, const ServiceEn
 
 // The instances that can be used now, sorted by service and machine.
 Rows usable_instances(const RouterState& router, const LookupQuery& query) {
-    const RouteTable& table = router.forwarder.table();
+    const RouteTable& table = router.forwarding.table();
     std::vector<const ServiceEntry*> found;
     if (query.service.empty()) {
         table.for_each_service([&found](const ServiceEntry& one) {
@@ -276,7 +276,7 @@ constexpr std::uint64_t most_exact = (std::uint64_t{1} << 53U) - 1;
 // True if a program must not connect directly to an instance, even on this machine. For a split or
 // a breaker, the router must see how requests end.
 bool needs_router(const RouterState& router, std::string_view service) {
-    const ServiceEntry* known = router.forwarder.table().service(service);
+    const ServiceEntry* known = router.forwarding.table().service(service);
     return router.options.access.find(service) != nullptr ||
            (known != nullptr && (known->has_confined || !known->policy->split.empty() ||
                                  known->policy->breaker.on())) ||
@@ -294,7 +294,7 @@ Json lookup_head(const RouterState& router, const ControlRequest& request, const
     head["service"] = service;
     std::string policy;
     if (request.flag("withPolicy")) {
-        const ServiceEntry* known = router.forwarder.table().service(service);
+        const ServiceEntry* known = router.forwarding.table().service(service);
         policy = known != nullptr ? known->policy->text() : "";
         head["policy"] = policy;
         head["viaRouter"] = needs_router(router, service);

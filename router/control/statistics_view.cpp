@@ -199,7 +199,7 @@ Json missing_machines_json(const RouterState& router) {
 
 // The services that have a standby at this machine, and no reachable instance that is up.
 Json without_primary_json(const RouterState& router) {
-    const RouteTable& table = router.forwarder.table();
+    const RouteTable& table = router.forwarding.table();
     const auto is_standby_here = [&table](const Offer& offer) {
         return offer.health == envelope::Health::standby && table.machine_at(offer.machine).self;
     };
@@ -232,7 +232,7 @@ std::set<std::string> usable_servers(const RouteTable& table, const ServiceEntry
 
 // The services that have a primary at this machine, and another server that is up.
 Json several_primaries_json(const RouterState& router) {
-    const RouteTable& table = router.forwarder.table();
+    const RouteTable& table = router.forwarding.table();
     const auto is_primary = [](const Registration& one) {
         return one.check.asks_role() && !one.may_be_standby();
     };
@@ -250,7 +250,7 @@ Json several_primaries_json(const RouterState& router) {
 
 // The instances whose breaker at this router is open.
 Json open_breakers_json(const RouterState& router) {
-    const RouteTable& table = router.forwarder.table();
+    const RouteTable& table = router.forwarding.table();
     Json rows = Json::array();
     table.for_each_service([&](const ServiceEntry& service) {
         if (!service.policy->breaker.on()) {
@@ -336,20 +336,20 @@ Json requests_json(const RequestQueue& queue) {
 }
 
 // The messages that programs of this machine have sent.
-Json messages_json(const Forwarder& forwarder) {
-    const Delivery& delivery = forwarder.delivery();
+Json messages_json(const Forwarding& forwarding) {
+    const Delivery& delivery = forwarding.delivery();
     return {{"unsettled", delivery.outflows().unsettled() + delivery.lanes().waiting()},
             {"keptBytes", delivery.outflows().bytes() + delivery.lanes().bytes()},
-            {"resent", forwarder.counters().resent},
-            {"released", forwarder.counters().released},
-            {"failed", forwarder.counters().failed}};
+            {"resent", forwarding.counters().resent},
+            {"released", forwarding.counters().released},
+            {"failed", forwarding.counters().failed}};
 }
 
-Json holds_json(const Forwarder& forwarder) {
-    const FlowControl& holds = forwarder.flow();
+Json holds_json(const Forwarding& forwarding) {
+    const Backpressure& holds = forwarding.backpressure();
     return {{"destinations", holds.held().size()},
             {"told", holds.sent_holds()},
-            {"toldEver", forwarder.counters().holds_sent},
+            {"toldEver", forwarding.counters().holds_sent},
             {"waiting", holds.held().waiting()},
             {"waitingBytes", holds.held().waiting_bytes()}};
 }
@@ -370,7 +370,7 @@ Json streams_json(const StreamCounters& counters) {
 }
 
 Answer answer_status(const RouterState& router, const ControlRequest& /*request*/) {
-    const Counters& counters = router.forwarder.counters();
+    const Counters& counters = router.forwarding.counters();
     std::size_t up = 0;
     std::uint64_t skipped = 0;
     router.connections.for_each([&](const Connection& connection) {
@@ -406,7 +406,7 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
     answer["uptimeMs"] = base::to_microseconds(router.now - router.started) / 1000;
     answer["terminals"] = {{"up", up}, {"all", router.connections.size()}};
     answer["machines"] = router.gossip.machines(gossip::RouteOrder::selected_first).size();
-    answer["services"] = router.forwarder.table().service_count();
+    answer["services"] = router.forwarding.table().service_count();
     answer["counters"] = {{"received", counters.received},
                           {"originated", counters.originated},
                           {"returned", counters.returned},
@@ -416,11 +416,11 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
                           {"errorsHeld", counters.errors_suppressed},
                           {"skipped", skipped},
                           {"handedOver", counters.handed_over},
-                          {"waiting", router.forwarder.waiting()}};
+                          {"waiting", router.forwarding.waiting()}};
     answer["streams"] = streams_json(router.traffic.streams());
     answer["limitsReached"] = limits_json(router.limits);
     answer["requests"] = requests_json(*router.requests);
-    answer["holds"] = holds_json(router.forwarder);
+    answer["holds"] = holds_json(router.forwarding);
     const gossip::Counters& gossip = router.gossip.counters();
     answer["gossip"] = {{"received", gossip.announces_received},
                         {"sent", gossip.announces_sent},
@@ -443,7 +443,7 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
     answer["startedDrained"] = drain != nullptr && drain->is_restored;
     answer["drainedPrograms"] = router.services.drained_programs();
     answer["warnings"] = figures.warnings ? figures.warnings() : std::vector<std::string>();
-    for (const std::string& machine : router.forwarder.table().too_old()) {
+    for (const std::string& machine : router.forwarding.table().too_old()) {
         answer["warnings"].push_back(
             "the router of " + machine +
             " is too old, so it gets no traffic: " + envelope::upgrade_advice(machine));
@@ -456,8 +456,8 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
 }
 
 Answer answer_statistics(const RouterState& router, const ControlRequest& /*request*/) {
-    const Counters& counters = router.forwarder.counters();
-    const Passage& passage = router.forwarder.passage();
+    const Counters& counters = router.forwarding.counters();
+    const Passage& passage = router.forwarding.passage();
     const gossip::Counters& gossip = router.gossip.counters();
     const ProcessFigures figures = router.figures();
     const Drains::Drain* drain = router.drains.all();
@@ -478,9 +478,9 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
                            {"toRouter", counters.by_router},
                            {"toLoopback", counters.by_loopback},
                            {"handedOver", counters.handed_over},
-                           {"waiting", router.forwarder.waiting()},
+                           {"waiting", router.forwarding.waiting()},
                            {"errorsHeld", counters.errors_suppressed},
-                           {"endless", router.forwarder.answer_watch().found()},
+                           {"endless", router.forwarding.answer_watch().found()},
                            {"refused", std::move(refused)}};
     answer["streams"] = streams_json(router.traffic.streams());
     answer["forwarding"] = histogram_json(passage.forwarding);
@@ -491,7 +491,7 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
     answer["terminals"] =
         terminals_json(router.traffic.rows(router.connections, router.neighbours));
     answer["requests"] = requests_json(*router.requests);
-    answer["holds"] = holds_json(router.forwarder);
+    answer["holds"] = holds_json(router.forwarding);
     answer["links"] = links_json(router);
     answer["ephemeralLinks"] = ephemeral_links_json(router);
     answer["ephemeral"] = router.records->roles().own_claims().is_ephemeral;
@@ -500,7 +500,7 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
     answer["routes"] = routes_json(router.gossip);
     answer["missingMachines"] = missing_machines_json(router);
     answer["locked"] = !router.options.access.why_locked.empty();
-    answer["services"] = router.forwarder.table().service_count();
+    answer["services"] = router.forwarding.table().service_count();
     Json causes = Json::object();
     for (std::size_t i = 0; i < event_count; ++i) {
         const auto event = static_cast<Event>(i);
@@ -555,9 +555,9 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
     answer["withoutPrimary"] = without_primary_json(router);
     answer["workerPools"] = pools_json(router);
     answer["topics"] = topic_statistics_json(router);
-    answer["missedEvents"] = router.forwarder.counters().missed_events;
-    answer["discarded"] = router.forwarder.counters().discarded;
-    answer["messages"] = messages_json(router.forwarder);
+    answer["missedEvents"] = router.forwarding.counters().missed_events;
+    answer["discarded"] = router.forwarding.counters().discarded;
+    answer["messages"] = messages_json(router.forwarding);
     const tracing::SpanQueue::Counters& spans = router.calls.tracer().queue().counters();
     answer["spans"] = {{"exported", spans.exported},
                        {"dropped", {{"queue", spans.overflowed}, {"collector", spans.failed}}}};

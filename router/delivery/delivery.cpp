@@ -2,7 +2,7 @@
 
 #include "envelope/notice.h"
 #include "router/connections/client_sessions.h"
-#include "router/forwarding/refuser.h"
+#include "router/refusals/refuser.h"
 
 namespace jetway::router {
 

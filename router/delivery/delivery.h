@@ -16,7 +16,8 @@
 #include "router/delivery/inflows.h"
 #include "router/delivery/outflows.h"
 #include "router/delivery/sender_reports.h"
-#include "router/forwarding/discards.h"
+#include "router/refusals/discards.h"
+#include "router/refusals/refuser.h"
 
 namespace jetway::router {
 
@@ -31,7 +32,7 @@ struct StoredDelivery {
     std::uint64_t unreceived() const;
 };
 
-class Delivery final : private Outflows::Listener {
+class Delivery final : public RefusalListener, private Outflows::Listener {
 public:
     // All of these must outlive this object.
     Delivery(const Options& options, ConnectionTable& connections, const Destinations& destinations,
@@ -62,16 +63,13 @@ public:
                                     const std::string& service, bool wants_answer,
                                     base::Instant now);
     void settle(const ReportTo& to, envelope::Fate fate, base::Instant now);
-    // For Refuser: true if a flow will repair the loss, or has been told of it.
-    bool absorbs(const Transit& transit, Refusal refusal, std::string_view why, base::Instant now);
+    bool absorbs(const Transit& transit, Refusal refusal, std::string_view why,
+                 base::Instant now) override;
     // This router drops an envelope with a tag, which it has passed to nobody. Tells its first router.
     void give_back(const Transit& transit);
-    // The same for a message before it enters a flow, or after it has left one. Returns who needs no
-    // error envelope.
-    enum class Told : std::uint8_t { nobody, sender, everybody };
     Told on_refused(const Transit& message, Refusal refusal, const envelope::ErrorFields& error,
-                    base::Instant now);
-    void suggest_wait(const Transit& call, envelope::ErrorFields& error) const;
+                    base::Instant now) override;
+    void suggest_wait(const Transit& call, envelope::ErrorFields& error) const override;
     void on_receipt(const Transit& notice, base::Instant now);
 
     bool on_connected(const Connection& client) { return reports_.on_connected(client); }

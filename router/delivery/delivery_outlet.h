@@ -2,8 +2,8 @@
 #pragma once
 
 #include "envelope/flow.h"
-#include "router/forwarding/decision.h"
-#include "router/forwarding/transit.h"
+#include "router/decision/decision.h"
+#include "router/transit/transit.h"
 
 namespace jetway::router {
 
@@ -39,7 +39,7 @@ public:
     // The same for a machine without a route: the neighbour is to find the way.
     virtual void originate_over(LinkId link, envelope::EnvelopeFields fields,
                                 base::Instant now) = 0;
-    virtual FlowControl& flow() = 0;
+    virtual Backpressure& backpressure() = 0;
     virtual Refuser& refuser() = 0;
 };
 

@@ -150,12 +150,12 @@ std::vector<FlowReceivers::Loss> FlowReceivers::give_up(std::uint64_t client, ba
         .error = envelope::shared_error(
             {"link-lost", "its service has ended, and may have begun it", options_.machine, {}})};
     const Fate released{.kind = receiver.is_exact ? Fate::Kind::released : Fate::Kind::doubted};
-    struct Waiting {
+    struct Unbegun {
         Inflow* flow;
         Share::Range range;
         std::uint64_t order;
     };
-    std::map<std::string, std::vector<Waiting>> waiting;  // by service
+    std::map<std::string, std::vector<Unbegun>> waiting;  // by service
     std::map<std::string, Loss> losses;
     for (const envelope::FlowId id : receiver.flows) {
         Inflow& flow = flows_.at(id);
@@ -177,7 +177,7 @@ std::vector<FlowReceivers::Loss> FlowReceivers::give_up(std::uint64_t client, ba
     }
     std::vector<Loss> all;
     for (auto& [service, loss] : losses) {
-        std::ranges::stable_sort(waiting[service], {}, &Waiting::order);
+        std::ranges::stable_sort(waiting[service], {}, &Unbegun::order);
         std::uint64_t ahead = receiver.has_left_unwatched ? UINT64_MAX : receiver.ahead;
 #ifdef JETWAY_WITHOUT_AHEAD  // a test build with this bug: the simulator must find it
         ahead = 0;

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "router/forwarding/refuser.h"
+#include "router/refusals/refuser.h"
 
 namespace jetway::router {
 
@@ -57,7 +57,7 @@ Transit transit_of(const ParkedMessage& parked) {
     transit.owner = &parked.owner;
     transit.arrived = parked.since;
     transit.is_protected = parked.is_protected;
-    transit.flow.has_had_room = true;
+    transit.hold.has_had_room = true;
     transit.delivery = {parked.message.order, parked.message.report_to, parked.was_released,
                         parked.message.reruns, parked.message.releases};
     transit.parse();
@@ -168,7 +168,7 @@ void Lanes::put_back(Lane& lane, std::vector<ParkedMessage> messages, base::Inst
 }
 
 void Lanes::park(Lane& lane, Transit& message, base::Instant now) {
-    if (!message.flow.has_had_room && bytes_ + message.body.size() > 2 * options_.terminal.held) {
+    if (!message.hold.has_had_room && bytes_ + message.body.size() > 2 * options_.terminal.held) {
         return outlet_.refuser().refuse(message, Refusal::overloaded,
                                         "too many messages wait for an instance", now);
     }
@@ -177,7 +177,7 @@ void Lanes::park(Lane& lane, Transit& message, base::Instant now) {
         message, std::make_shared<base::Bytes>(message.body.begin(), message.body.end())));
     insert(lane, std::move(one));
     if (lane.parked_bytes > options_.terminal.queue) {
-        outlet_.flow().hold_for(lane.hold, message, now);
+        outlet_.backpressure().hold_for(lane.hold, message, now);
     }
 }
 
@@ -313,9 +313,9 @@ void Lanes::drain(Lane& lane, base::Instant now) {
     }
     draining_ = nullptr;
     if (lane.hold.is_on() && lane.parked_bytes <= options_.terminal.queue / 2) {
-        outlet_.flow().end_hold(lane.hold, now);
+        outlet_.backpressure().end_hold(lane.hold, now);
     } else if (lane.hold.is_on()) {
-        outlet_.flow().renew_hold(lane.hold, now);
+        outlet_.backpressure().renew_hold(lane.hold, now);
     }
     if (lane.parked.empty() && std::ranges::none_of(lane.flows, &Outflow::blocks)) {
         stopped_.erase({lane.source, lane.destination});
@@ -359,7 +359,7 @@ std::deque<ParkedMessage> Lanes::take_parked(Lane& lane, base::Instant now) {
         all.push_back(take_first(lane));
     }
     if (lane.hold.is_on()) {
-        outlet_.flow().end_hold(lane.hold, now);
+        outlet_.backpressure().end_hold(lane.hold, now);
     }
     return all;
 }

@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
+#include "router/backpressure/backpressure.h"
 #include "router/delivery/probe_timer.h"
 #include "router/delivery/sent_messages.h"
-#include "router/forwarding/flow_control.h"
 
 namespace jetway::router {
 

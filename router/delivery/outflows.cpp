@@ -6,7 +6,7 @@
 #include "envelope/notice.h"
 #include "envelope/packer.h"
 #include "router/connections/client_sessions.h"
-#include "router/forwarding/refuser.h"
+#include "router/refusals/refuser.h"
 
 namespace jetway::router {
 
@@ -53,6 +53,10 @@ bool is_doubtful(const Fate& fate) {
 }
 
 Fate doubt(std::uint64_t first, std::uint64_t end, std::string why, const std::string& at) {
+#ifdef JETWAY_WITHOUT_DOUBT  // a test build with this bug: the simulator must find it
+    return {first, end - first, Fate::Kind::failed,
+            envelope::shared_error({"link-lost", why, at, {}, false, {}, true})};
+#endif
     return {first, end - first, Fate::Kind::failed,
             envelope::shared_error({"link-lost", std::move(why), at, {}})};
 }
@@ -535,7 +539,7 @@ void Outflows::send_tagged(const Outflow& flow, const envelope::FlowTag& tag, ba
     transit.pin = flow.machine;
     transit.arrived = now;
     transit.is_protected = flow.is_protected;
-    transit.flow.has_had_room = true;
+    transit.hold.has_had_room = true;
     transit.set_body(tagged);
     outlet_.send_tagged(transit, now);
 }
@@ -562,7 +566,7 @@ void Outflows::send_probe(const Outflow& flow, FlowNumber number, envelope::Prob
 void Outflows::resend(Outflow& flow, base::Instant now) {
     const MachineEntry* machine = table_.machine(flow.machine);
     const bool is_held =
-        outlet_.flow().held().find(
+        outlet_.backpressure().held().find(
             flow.machine, envelope::split_address(flow.lane->destination).service) != nullptr;
     Decision way{.outcome = Decision::Outcome::forwarded, .machine = machine, .message = {}};
     if (machine == nullptr || !machine->reachable()) {
@@ -574,7 +578,7 @@ void Outflows::resend(Outflow& flow, base::Instant now) {
         const FlowNumber number = flow.sent.first_from(flow.resend_from);
         if (number > flow.resend_from) {
             if (is_held &&
-                outlet_.flow().held().keeps_for(flow.machine)) {  // it would overtake them
+                outlet_.backpressure().held().keeps_for(flow.machine)) {  // it would overtake them
                 break;
             }
             send_probe(flow, flow.resend_from, {.skipped = number - flow.resend_from}, now);
@@ -624,7 +628,7 @@ void Outflows::probe_if_stalled(Outflow& flow, base::Instant now) {
     const bool is_due = reason == ProbeTimer::Reason::stall;
     const bool can_queue =
         is_due && awaits_arrival && flow.resend_from == 0 &&
-        outlet_.flow().held().find(
+        outlet_.backpressure().held().find(
             flow.machine, envelope::split_address(flow.lane->destination).service) == nullptr;
     if (can_queue) {
         send_probe(flow, flow.sent.next(), {.wants_history = true}, now);

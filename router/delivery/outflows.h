@@ -55,6 +55,8 @@ struct StoredLane {
 
 class Outflows {
 public:
+    static constexpr std::string_view no_room = "too many messages wait for their receipts";
+
     // Hears the end of each message. `message` is null if it is handled, or its data was dropped.
     class Listener {
     public:

@@ -11,7 +11,7 @@
 
 #include "base/time.h"
 #include "envelope/flow.h"
-#include "router/delivery/report_to.h"
+#include "router/transit/report_to.h"
 
 namespace jetway::router {
 

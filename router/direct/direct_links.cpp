@@ -415,7 +415,7 @@ void DirectLinks::go_on_switching(Link& link, Neighbour& neighbour, Connection& 
     const std::string& machine = neighbour.machine;
     const Neighbour* tunnel = peering_.neighbours().tunnel_to(machine);
     if (neighbour.is_draining && link.has_marker_arrived &&
-        (tunnel == nullptr || !tunnel->fair_queue.has_flows())) {
+        (tunnel == nullptr || !tunnel->fair_queue.has_shares())) {
         neighbour.is_draining = link.has_marker_arrived = false;
         link.marker = ++markers_;
         link.phase_at = link.marker_at = now;

@@ -14,7 +14,7 @@
 #include "router/direct/direct_links.h"
 #include "router/direct/nearness.h"
 #include "router/direct/rendezvous.h"
-#include "router/forwarding/forwarder.h"
+#include "router/forwarding/forwarding.h"
 #include "router/links/record_exchange.h"
 #include "router/stream_ends/stream_transport.h"
 
@@ -30,7 +30,7 @@ public:
         RecordExchange& records;
         RouteTable& table;
         Paths& paths;
-        Forwarder& forwarder;
+        Forwarding& forwarding;
         StreamTransport& streams;
         const base::Instant& now;
         // It ends a connection with GOODBYE, and calls on_ended().

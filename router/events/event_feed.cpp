@@ -5,10 +5,10 @@
 #include <iterator>
 
 #include "envelope/address.h"
+#include "router/backpressure/backpressure.h"
 #include "router/connections/connection.h"
 #include "router/connections/options.h"
 #include "router/events/history.h"
-#include "router/forwarding/flow_control.h"
 #include "router/links/neighbour.h"
 
 namespace jetway::router {
@@ -112,7 +112,7 @@ void EventFeed::collect(base::Instant now) {
     }
 }
 
-EventFeed::Held held_now(const FlowControl& holds, const ConnectionTable& connections,
+EventFeed::Held held_now(const Backpressure& holds, const ConnectionTable& connections,
                          const NeighbourTable& neighbours, const services::Attachments& attachments,
                          const Options& options) {
     EventFeed::Held held;

@@ -25,7 +25,7 @@ namespace jetway::router {
 
 class ConnectionTable;
 class History;
-class FlowControl;
+class Backpressure;
 class NeighbourTable;
 struct Options;
 
@@ -68,7 +68,7 @@ private:
 };
 
 // Names everything that is held: services here, links, and services elsewhere.
-EventFeed::Held held_now(const FlowControl& holds, const ConnectionTable& connections,
+EventFeed::Held held_now(const Backpressure& holds, const ConnectionTable& connections,
                          const NeighbourTable& neighbours, const services::Attachments& attachments,
                          const Options& options);
 

@@ -10,12 +10,12 @@ bool JobOutbox::has_room(const Transit& transit, std::string_view machine,
     const std::size_t others = next.kept_bytes() - next.fair_queue.largest() +
                                std::min(next.fair_queue.largest(), transit.body.size());
     return others <= std::min(options_.queue, options_.unacknowledged / 2) * 3 / 4 &&
-           flow_.held().find(machine, envelope::split_address(transit.view.destination).service) ==
-               nullptr;
+           backpressure_.held().find(
+               machine, envelope::split_address(transit.view.destination).service) == nullptr;
 }
 
 bool JobOutbox::keeps(const Transit& transit, const Neighbour& next, base::Instant now) {
-    if (transit.body.size() < FairQueue::large || transit.flow.was_held ||
+    if (transit.body.size() < FairQueue::large || transit.hold.was_held ||
         has_room(transit, transit.pin, next)) {
         return false;
     }

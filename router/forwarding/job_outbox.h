@@ -4,7 +4,7 @@
 
 #include <list>
 
-#include "router/forwarding/flow_control.h"
+#include "router/backpressure/backpressure.h"
 
 namespace jetway::router {
 
@@ -12,8 +12,8 @@ class JobOutbox {
 public:
     // All of these must outlive this object.
     JobOutbox(const terminal::Options& options, const NeighbourTable& neighbours,
-              const FlowControl& flow)
-        : options_(options), neighbours_(neighbours), flow_(flow) {}
+              const Backpressure& backpressure)
+        : options_(options), neighbours_(neighbours), backpressure_(backpressure) {}
 
     // Returns false if the envelope can take that link now.
     bool keeps(const Transit& transit, const Neighbour& next, base::Instant now);
@@ -32,7 +32,7 @@ private:
 
     const terminal::Options& options_;
     const NeighbourTable& neighbours_;
-    const FlowControl& flow_;
+    const Backpressure& backpressure_;
     std::list<Waiting> waiting_;
 };
 

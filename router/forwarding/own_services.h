@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "router/calls/calls.h"
-#include "router/forwarding/paths.h"
+#include "router/transit/paths.h"
 
 namespace jetway::router {
 

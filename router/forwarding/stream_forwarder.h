@@ -26,9 +26,9 @@
 #include "router/connections/connection.h"
 #include "router/connections/counters.h"
 #include "router/connections/options.h"
-#include "router/forwarding/paths.h"
 #include "router/forwarding/stream_queues.h"
 #include "router/links/traffic.h"
+#include "router/transit/paths.h"
 
 namespace jetway::router {
 

@@ -73,7 +73,7 @@ void OutcomeGate::park(Transit& outcome, const OutcomeTag& tag, base::Instant no
     line.outcomes.push_back({WaitingQueue::Entry::sharing(outcome, now), tag});
     line.bytes += parked_size_of(outcome);
     if (line.bytes >= parked_queues_for_hold * queue) {
-        peers_.outlet().flow().hold_for(line.hold, outcome, now);
+        peers_.outlet().backpressure().hold_for(line.hold, outcome, now);
     }
 }
 
@@ -102,9 +102,9 @@ void OutcomeGate::advance(Line& line, base::Instant now) {
         parked_ids_.erase(first.tag.answer);
     }
     if (line.hold.is_on()) {
-        FlowControl& flow = peers_.outlet().flow();
-        line.bytes < peers_.options().terminal.queue ? flow.end_hold(line.hold, now)
-                                                     : flow.renew_hold(line.hold, now);
+        Backpressure& backpressure = peers_.outlet().backpressure();
+        line.bytes < peers_.options().terminal.queue ? backpressure.end_hold(line.hold, now)
+                                                     : backpressure.renew_hold(line.hold, now);
     }
 }
 

@@ -34,7 +34,7 @@ envelope::Frame OwnedEnvelope::frame() const {
 }
 
 bool FairQueue::has_window_for(std::size_t size) const {
-    return !has_flows() && size <= whole_bytes_max && budget_.allows_more(in_flight_bytes_) &&
+    return !has_shares() && size <= whole_bytes_max && budget_.allows_more(in_flight_bytes_) &&
            in_flight_bytes_ + size <= budget_.bytes();
 }
 
@@ -43,14 +43,14 @@ void FairQueue::on_sent_whole(std::size_t size, const terminal::LinkSession& ses
     in_flight_bytes_ += size;
 }
 
-bool FairQueue::push(const FlowKey& key, const envelope::Frame& frame, std::size_t bytes) {
-    Flow& flow = flows_[key];
-    const std::size_t size = flow.waiting.emplace_back(frame).size();
-    flow.bytes += size;
+bool FairQueue::push(const ShareKey& key, const envelope::Frame& frame, std::size_t bytes) {
+    Share& share = shares_[key];
+    const std::size_t size = share.waiting.emplace_back(frame).size();
+    share.bytes += size;
     unsent_bytes_ += size;
     kept_bytes_ += size + entry_overhead;
     sizes_.insert(size);
-    return flow.bytes > bytes / flows_.size();
+    return share.bytes > bytes / shares_.size();
 }
 
 void FairQueue::forget(const OwnedEnvelope& envelope) {
@@ -81,51 +81,51 @@ void FairQueue::send(terminal::Terminal& carrier, terminal::LinkSession& session
     const std::size_t batch =
         std::min(sends_all ? bypass_.bytes() : budget_.bytes() / 8, batch_max);
     carrier.set_unsent_limit(std::max(kernel_unsent_min, std::bit_floor(batch)));
-    // This ends, because some flow can always go on: it has a lane, or finds all of them free.
+    // This ends, because some share can always go on: it has a lane, or finds all of them free.
     for (std::size_t sent = 0;
-         has_flows() && sent <= batch && (sends_all || budget_.allows_more(in_flight_bytes_));) {
-        auto next = flows_.upper_bound(last_turn_);
-        next = next != flows_.end() ? next : flows_.begin();
+         has_shares() && sent <= batch && (sends_all || budget_.allows_more(in_flight_bytes_));) {
+        auto next = shares_.upper_bound(last_turn_);
+        next = next != shares_.end() ? next : shares_.begin();
         last_turn_ = next->first;
         // A turn has as many small envelopes as a piece has room for.
         const std::size_t turn_end = sent + std::min(budget_.piece_bytes(), cut_bytes_max);
-        Flow& flow = next->second;
+        Share& share = next->second;
         std::size_t size = 0;
         do {
-            size = send_next(flow, carrier, session, max_frame, batch_max, now);
+            size = send_next(share, carrier, session, max_frame, batch_max, now);
             sent += size;
-        } while (size > 0 && !flow.waiting.empty() &&
-                 sent + flow.waiting.front().size() <= turn_end);
+        } while (size > 0 && !share.waiting.empty() &&
+                 sent + share.waiting.front().size() <= turn_end);
         if (next->second.waiting.empty()) {
-            flows_.erase(next);
+            shares_.erase(next);
         }
     }
 }
 
-// Sends one piece, and returns its size. Returns 0 if the flow has to wait.
-std::size_t FairQueue::send_next(Flow& flow, terminal::Terminal& carrier,
+// Sends one piece, and returns its size. Returns 0 if the share has to wait.
+std::size_t FairQueue::send_next(Share& share, terminal::Terminal& carrier,
                                  terminal::LinkSession& session, std::uint32_t max_frame,
                                  std::size_t batch_max, base::Instant now) {
-    OwnedEnvelope& envelope = flow.waiting.front();
+    OwnedEnvelope& envelope = share.waiting.front();
     const std::size_t piece_max = std::max(
         cut_bytes_min, std::min<std::size_t>(batch_max, max_frame - envelope::least_length));
     const bool is_whole =
-        flow.sent == 0 &&
+        share.sent == 0 &&
         envelope.size() <= std::min({budget_.bytes() / 4, whole_bytes_max, piece_max});
-    if (flow.sent == 0 && !is_whole && !take_lane(flow, max_frame)) {
+    if (share.sent == 0 && !is_whole && !take_lane(share, max_frame)) {
         return 0;
     }
     const std::size_t size = is_whole ? envelope.size()
                                       : std::min({budget_.piece_bytes(), cut_bytes_max, piece_max,
-                                                  envelope.size() - flow.sent});
+                                                  envelope.size() - share.sent});
     base::Bytes head;
-    if (flow.sent == 0) {
+    if (share.sent == 0) {
         envelope::append_header(
             head, {.flags = envelope.flags, .hops = envelope.hops, .pin = envelope.pin},
             envelope.body.size());
     }
-    const std::size_t offset = flow.sent + head.size() - (envelope.size() - envelope.body.size());
-    carrier.send_piece(terminal::piece_header(is_whole ? terminal::whole_lane : flow.lane), head,
+    const std::size_t offset = share.sent + head.size() - (envelope.size() - envelope.body.size());
+    carrier.send_piece(terminal::piece_header(is_whole ? terminal::whole_lane : share.lane), head,
                        envelope.body.subspan(offset, size - head.size()), &envelope.owner, session,
                        now);
     if (round_end_ == 0) {
@@ -137,29 +137,29 @@ std::size_t FairQueue::send_next(Flow& flow, terminal::Terminal& carrier,
     in_flight_bytes_ += frame_bytes;
     piece_bytes_ += frame_bytes;
     unsent_bytes_ -= size;
-    flow.bytes -= size;
-    flow.sent += size;
-    if (flow.sent == envelope.size()) {
+    share.bytes -= size;
+    share.sent += size;
+    if (share.sent == envelope.size()) {
         if (!is_whole) {
-            free_lane(flow);
+            free_lane(share);
         }
-        flow.sent = 0;
+        share.sent = 0;
         envelope.last_frame = session.sent();
         unacknowledged_.push_back(std::move(envelope));
-        flow.waiting.pop_front();
+        share.waiting.pop_front();
     }
     return size;
 }
 
-bool FairQueue::take_lane(Flow& flow, std::uint32_t max_frame) {
-    const std::size_t size = flow.waiting.front().size();
+bool FairQueue::take_lane(Share& share, std::uint32_t max_frame) {
+    const std::size_t size = share.waiting.front().size();
     if (begun_bytes_ + size > terminal::Reassembly::bytes_max(max_frame)) {
         return false;
     }
     for (std::size_t lane = terminal::whole_lane + 1; lane < lanes_max; ++lane) {
         if (!used_lanes_[lane]) {
             used_lanes_.set(lane);
-            flow.lane = static_cast<std::uint8_t>(lane);
+            share.lane = static_cast<std::uint8_t>(lane);
             begun_bytes_ += size;
             return true;
         }
@@ -167,9 +167,9 @@ bool FairQueue::take_lane(Flow& flow, std::uint32_t max_frame) {
     return false;
 }
 
-void FairQueue::free_lane(Flow& flow) {
-    used_lanes_.reset(flow.lane);
-    begun_bytes_ -= flow.waiting.front().size();
+void FairQueue::free_lane(Share& share) {
+    used_lanes_.reset(share.lane);
+    begun_bytes_ -= share.waiting.front().size();
 }
 
 void FairQueue::on_ack(std::uint64_t count, base::Instant now) {
@@ -209,26 +209,26 @@ std::vector<OwnedEnvelope> FairQueue::take(
             unacknowledged_.push_back(std::move(envelope));
         }
     }
-    for (auto& [key, flow] : flows_) {
+    for (auto& [key, share] : shares_) {
         std::deque<OwnedEnvelope> staying;
-        for (OwnedEnvelope& envelope : flow.waiting) {
+        for (OwnedEnvelope& envelope : share.waiting) {
             if (!is_wanted(envelope)) {
                 staying.push_back(std::move(envelope));
                 continue;
             }
             std::size_t unsent = envelope.size();
-            if (&envelope == &flow.waiting.front() && flow.sent > 0) {
-                unsent -= std::exchange(flow.sent, 0);
-                lanes_to_cancel_.push_back(flow.lane);
-                free_lane(flow);
+            if (&envelope == &share.waiting.front() && share.sent > 0) {
+                unsent -= std::exchange(share.sent, 0);
+                lanes_to_cancel_.push_back(share.lane);
+                free_lane(share);
             }
-            flow.bytes -= unsent;
+            share.bytes -= unsent;
             unsent_bytes_ -= unsent;
             taken.push_back(std::move(envelope));
         }
-        flow.waiting = std::move(staying);
+        share.waiting = std::move(staying);
     }
-    std::erase_if(flows_, [](const auto& flow) { return flow.second.waiting.empty(); });
+    std::erase_if(shares_, [](const auto& share) { return share.second.waiting.empty(); });
     for (const OwnedEnvelope& envelope : taken) {
         forget(envelope);
     }
@@ -237,8 +237,8 @@ std::vector<OwnedEnvelope> FairQueue::take(
 
 void FairQueue::for_each(const std::function<void(base::ByteView)>& visit) const {
     std::ranges::for_each(unacknowledged_, visit, &OwnedEnvelope::body);
-    for (const auto& [key, flow] : flows_) {
-        std::ranges::for_each(flow.waiting, visit, &OwnedEnvelope::body);
+    for (const auto& [key, share] : shares_) {
+        std::ranges::for_each(share.waiting, visit, &OwnedEnvelope::body);
     }
 }
 

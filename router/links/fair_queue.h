@@ -1,13 +1,13 @@
 // FairQueue: lets envelopes take turns on a link, in pieces (docs/protocol.md, "PIECE").
 //
 //     fits into its window ───────────────────────────────────────┐
-//     otherwise ──► its flow ──► a piece of each flow in turn ────┴──► session and connection
+//     otherwise ──► its share ──► a piece of each share in turn ────┴──► session and connection
 //
 // The window is the Budget that streams use. It keeps the link busy and the queue before it short,
 // also where that queue lies in a proxy. So a small envelope waits for a few round trips at most.
 // Small envelopes have a wider window of their own, the BypassWindow.
 //
-// Promises: the envelopes of a flow leave in order. An envelope is kept until its last piece is
+// Promises: the envelopes of a share leave in order. An envelope is kept until its last piece is
 // acknowledged. The peer's limit for unfinished frames is never exceeded.
 // Left to Transmitter: limiting the memory, and passing small envelopes by.
 #pragma once
@@ -29,12 +29,12 @@
 
 namespace jetway::router {
 
-// The envelopes that must stay in order. Both members are hashes: a collision only joins two flows.
-struct FlowKey {
+// The envelopes that must stay in order. Both members are hashes: a collision only joins two shares.
+struct ShareKey {
     std::size_t sender = 0;  // with the machine that it sends to
     std::size_t service = 0;
 
-    friend auto operator<=>(const FlowKey&, const FlowKey&) = default;
+    friend auto operator<=>(const ShareKey&, const ShareKey&) = default;
 };
 
 // An ENVELOPE frame that owns its bytes.
@@ -54,12 +54,12 @@ struct OwnedEnvelope {
 
 class FairQueue {
 public:
-    // Shorter envelopes wait here only behind earlier ones of their flow, or if the bypass is full.
+    // Shorter envelopes wait here only behind earlier ones of their share, or if the bypass is full.
     static constexpr std::size_t large = terminal::OutputQueue::large;
 
-    bool has_flows() const { return !flows_.empty(); }
-    // True if an envelope of this flow has to wait behind another one.
-    bool has_earlier(const FlowKey& key) const { return flows_.contains(key); }
+    bool has_shares() const { return !shares_.empty(); }
+    // True if an envelope of this share has to wait behind another one.
+    bool has_earlier(const ShareKey& key) const { return shares_.contains(key); }
     bool may_bypass(const terminal::LinkSession& session) const {
         return session.kept_bytes() <= bypass_.bytes() + in_flight_bytes_ || !session.has_pieces();
     }
@@ -67,10 +67,10 @@ public:
     // True if a large envelope may go at once, and whole. Then call on_sent_whole().
     bool has_window_for(std::size_t size) const;
     void on_sent_whole(std::size_t size, const terminal::LinkSession& session);
-    // Returns true if the flow now has more than its share of `bytes`.
-    bool push(const FlowKey& key, const envelope::Frame& frame, std::size_t bytes);
+    // Returns true if the share now has more than its share of `bytes`.
+    bool push(const ShareKey& key, const envelope::Frame& frame, std::size_t bytes);
 
-    bool has_unsent() const { return has_flows() || !lanes_to_cancel_.empty(); }
+    bool has_unsent() const { return has_shares() || !lanes_to_cancel_.empty(); }
     bool can_send(const terminal::Terminal& carrier) const;
     // Needs can_send(). Queues about `batch_max` bytes at most.
     void send(terminal::Terminal& carrier, terminal::LinkSession& session, std::uint32_t max_frame,
@@ -80,13 +80,14 @@ public:
     void on_reverse_traffic(std::size_t bytes) { budget_.on_reverse_traffic(bytes); }
     void on_new_connection();
 
-    // Removes and returns the envelopes for which `is_wanted` is true, those of a flow in order.
+    // Removes and returns the envelopes for which `is_wanted` is true, those of a share in order.
     using Filter = std::function<bool(const envelope::Frame&)>;
     std::vector<OwnedEnvelope> take(const std::function<bool(const OwnedEnvelope&)>& is_wanted);
-    // True if `is_wanted` is true for the next envelope of some flow.
-    bool has_flow(const Filter& is_wanted) const {
-        return std::ranges::any_of(
-            flows_, [&](const auto& one) { return is_wanted(one.second.waiting.front().frame()); });
+    // True if `is_wanted` is true for the next envelope of some share.
+    bool has_share(const Filter& is_wanted) const {
+        return std::ranges::any_of(shares_, [&](const auto& one) {
+            return is_wanted(one.second.waiting.front().frame());
+        });
     }
 
     // Visits the body of each envelope that the neighbour has not yet acknowledged.
@@ -103,7 +104,7 @@ public:
 private:
     static constexpr std::size_t lanes_max = 64;
 
-    struct Flow {
+    struct Share {
         std::deque<OwnedEnvelope> waiting;
         std::size_t bytes = 0;
         std::size_t sent = 0;   // of the first envelope
@@ -117,14 +118,14 @@ private:
     };
 
     bool fits_bypass() const;
-    std::size_t send_next(Flow& flow, terminal::Terminal& carrier, terminal::LinkSession& session,
+    std::size_t send_next(Share& share, terminal::Terminal& carrier, terminal::LinkSession& session,
                           std::uint32_t max_frame, std::size_t batch_max, base::Instant now);
-    bool take_lane(Flow& flow, std::uint32_t max_frame);
-    void free_lane(Flow& flow);
+    bool take_lane(Share& share, std::uint32_t max_frame);
+    void free_lane(Share& share);
     void forget(const OwnedEnvelope& envelope);
 
-    std::map<FlowKey, Flow> flows_;
-    FlowKey last_turn_;
+    std::map<ShareKey, Share> shares_;
+    ShareKey last_turn_;
     std::bitset<lanes_max> used_lanes_;
     std::vector<std::uint8_t> lanes_to_cancel_;
     std::size_t begun_bytes_ = 0;  // the sizes of the envelopes that have a lane

@@ -3,7 +3,7 @@
 #include "envelope/digest.h"
 #include "envelope/release.h"
 #include "envelope/revocation_expiry.h"
-#include "router/forwarding/confinement.h"
+#include "router/links/confined_links.h"
 
 namespace jetway::router {
 

@@ -1,6 +1,6 @@
 #include "router/links/role_keeper.h"
 
-#include "router/forwarding/confinement.h"
+#include "router/links/confined_links.h"
 
 namespace jetway::router {
 

@@ -5,7 +5,7 @@
 
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
-#include "router/forwarding/confinement.h"
+#include "router/guards/confinement.h"
 #include "router/table/queueing.h"
 
 namespace jetway::router {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "router/forwarding/confinement.h"
+#include "router/guards/confinement.h"
 
 namespace jetway::router {
 

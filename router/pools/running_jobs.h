@@ -9,11 +9,11 @@
 #include <vector>
 
 #include "envelope/work.h"
-#include "router/forwarding/transit.h"
 #include "router/jobs/pool_jobs.h"
 #include "router/pools/worker_breakers.h"
 #include "router/pools/worker_records.h"
 #include "router/table/availability.h"
+#include "router/transit/transit.h"
 
 namespace jetway::router {
 

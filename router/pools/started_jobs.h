@@ -7,7 +7,7 @@
 #include <unordered_map>
 
 #include "envelope/request_key.h"
-#include "router/forwarding/transit.h"
+#include "router/transit/transit.h"
 
 namespace jetway::router {
 

@@ -131,9 +131,9 @@ void WorkerPools::review_hold(Pool& pool, base::Instant now) {
     const std::size_t gap = options_.terminal.low_mark();
     if (pool.size() == 0 ||
         (pool.bytes() + gap <= limit && waiting_bytes() + gap <= queues_of_all_pools * limit)) {
-        return outlet_.flow().end_hold(pool.hold, now);
+        return outlet_.backpressure().end_hold(pool.hold, now);
     }
-    outlet_.flow().renew_hold(pool.hold, now);
+    outlet_.backpressure().renew_hold(pool.hold, now);
     wake_at(pool.hold.renew_at);
 }
 
@@ -181,7 +181,7 @@ void WorkerPools::add(Transit& job, const PoolKey& key, bool is_bound_here, base
         (pool.hold.is_on() || pool.bytes() >= limit ||
          waiting_bytes() >= queues_of_all_pools * limit)) {
         pool.hold.is_nearly_full = pool.bytes() >= queues_of_all_pools * limit * 3 / 4;
-        outlet_.flow().hold_for(pool.hold, job, now);
+        outlet_.backpressure().hold_for(pool.hold, job, now);
         if (const Connection* sender = connections_.find(job.from);
             sender != nullptr && !sender->session.empty()) {
             pool.held_senders.emplace(job.from, job.view.destination);

@@ -22,8 +22,8 @@
 #include <vector>
 
 #include "envelope/call.h"
+#include "router/backpressure/backpressure.h"
 #include "router/connections/counters.h"
-#include "router/forwarding/flow_control.h"
 #include "router/jobs/job_keeper.h"
 #include "router/pools/grants.h"
 #include "router/pools/pool_workers.h"

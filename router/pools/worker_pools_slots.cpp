@@ -1,7 +1,7 @@
 // The part of WorkerPools that matches jobs with slots: wants, grants and declines.
 #include <algorithm>
 
-#include "router/forwarding/confinement.h"
+#include "router/guards/confinement.h"
 #include "router/pools/placement.h"
 #include "router/pools/worker_pools.h"
 

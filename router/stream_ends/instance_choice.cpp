@@ -55,8 +55,8 @@ base::Result<ChosenInstance> InstanceChoice::choose(std::string_view destination
                                                     services::Wanted wanted, base::Instant now) {
     envelope::EnvelopeView who;
     who.source = asker;
-    const Decision decision = forwarder_.decider(who, now).for_stream(
-        forwarder_.destinations(), destination, Takes::streams, tried, wanted);
+    const Decision decision = forwarding_.decider(who, now).for_stream(
+        forwarding_.destinations(), destination, Takes::streams, tried, wanted);
     if (decision.outcome == Decision::Outcome::refused) {
         return base::Error{std::string(refusal_code(decision.refusal)),
                            std::string(decision.message)};
@@ -83,8 +83,8 @@ bool InstanceChoice::has_sound_instance(const StreamTarget& target, std::string_
                                         base::Instant now) const {
     envelope::EnvelopeView who;
     who.source = asker;
-    const Decision decision = forwarder_.decider(who, now).for_stream(
-        forwarder_.destinations(), target.to, Takes::streams, tried, target.wanted);
+    const Decision decision = forwarding_.decider(who, now).for_stream(
+        forwarding_.destinations(), target.to, Takes::streams, tried, target.wanted);
     return decision.outcome == Decision::Outcome::connected && decision.machine->is_sound();
 }
 

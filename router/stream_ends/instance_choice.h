@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "router/connections/arrival.h"
-#include "router/forwarding/forwarder.h"
+#include "router/forwarding/forwarding.h"
 
 namespace jetway::router {
 
@@ -58,8 +58,8 @@ bool needs_proxy(const ServiceEntry& service);
 class InstanceChoice {
 public:
     // Both must outlive this object. The forwarder's route table must be up to date at each call.
-    InstanceChoice(const Forwarder& forwarder, std::vector<base::Report>& reports)
-        : forwarder_(forwarder), reports_(reports) {}
+    InstanceChoice(const Forwarding& forwarding, std::vector<base::Report>& reports)
+        : forwarding_(forwarding), reports_(reports) {}
 
     // `destination` may end in `:port`.
     base::Result<StreamTarget> target_of(std::string_view destination) const;
@@ -86,9 +86,9 @@ public:
                     base::Instant since, base::Instant now);
 
 private:
-    const RouteTable& table() const { return forwarder_.table(); }
+    const RouteTable& table() const { return forwarding_.table(); }
 
-    const Forwarder& forwarder_;
+    const Forwarding& forwarding_;
     std::vector<base::Report>& reports_;
     base::Instant proxy_from_ = base::never;
 };

@@ -37,7 +37,7 @@ StreamEnds::Opened StreamEnds::connect(std::string_view destination, const Strea
         return log_.note_refused(std::string(destination), caller.owner, target.error());
     }
     if (const MachineEntry* machine =
-            caller.is_query ? machine_for_query(of_.forwarder.table(), target->to) : nullptr) {
+            caller.is_query ? machine_for_query(of_.forwarding.table(), target->to) : nullptr) {
         target->wanted.capability = services::capability_number(services::queries_marker);
         target->first =
             envelope::make_address(envelope::split_address(target->to).service, machine->name);
@@ -66,9 +66,9 @@ base::Error StreamEnds::note_refused(const StreamTarget& target, const StreamCal
     log_.meter_refused(target.to);
     // No missing member tells `doctor` of a service that has left with an ephemeral one.
     if (why.code == "no-route" && of_.options.keeps_members &&
-        of_.forwarder.table().has_forgotten(target.to)) {
-        of_.forwarder.refusal_log().note(Refusal::no_route, target.to, caller.owner, "streams",
-                                         why.detail, of_.now);
+        of_.forwarding.table().has_forgotten(target.to)) {
+        of_.forwarding.refusal_log().note(Refusal::no_route, target.to, caller.owner, "streams",
+                                          why.detail, of_.now);
     }
     return log_.note_refused(target.to, caller.owner, why);
 }
@@ -147,7 +147,7 @@ base::Result<void> StreamEnds::choose(StreamEnd& end, StreamEnd::Attempts attemp
         request.traceparent = caller.traceparent;
         response_timeout = target.port == 0 ? choice_.response_timeout(*instance) : std::nullopt;
         attempts.tried.push_back(instance->id);
-        attempts.awaits_route = of_.forwarder.table().machine(use.machine)->is_expected;
+        attempts.awaits_route = of_.forwarding.table().machine(use.machine)->is_expected;
         attempts.chosen = std::move(instance->stream);
     }
     base::Result<void> opened = open(end, std::move(use), std::move(request));
@@ -173,7 +173,7 @@ std::vector<std::uint64_t> StreamEnds::substitutes() const {
 // True if the chosen instance has no sound route, and another one has.
 bool StreamEnds::has_better_instance(const StreamEnd& end) const {
     const std::optional<StreamEnd::Attempts>& attempts = end.record.attempts;
-    const MachineEntry* machine = of_.forwarder.table().machine(end.use().machine);
+    const MachineEntry* machine = of_.forwarding.table().machine(end.use().machine);
     return attempts && !attempts->tried.empty() && (machine == nullptr || !machine->is_sound()) &&
            choice_.has_sound_instance(attempts->target, attempts->caller.owner, attempts->tried,
                                       of_.now);
@@ -186,7 +186,7 @@ void StreamEnds::review_opening() {
         if (end->is_reached() || !end->record.attempts) {
             continue;
         }
-        const MachineEntry* machine = of_.forwarder.table().machine(end->use().machine);
+        const MachineEntry* machine = of_.forwarding.table().machine(end->use().machine);
         bool& awaits_route = end->record.attempts->awaits_route;
         awaits_route = awaits_route && (machine == nullptr || !machine->reachable());
         if ((awaits_route && machine == nullptr) ||
@@ -231,7 +231,7 @@ void StreamEnds::review_waiting() {
             const std::string_view service = envelope::split_address(attempts.target.to).service;
             const base::Error why = note_refused(
                 attempts.target, attempts.caller,
-                {of_.forwarder.table().service(service) == nullptr ? "no-route" : "no-instance",
+                {of_.forwarding.table().service(service) == nullptr ? "no-route" : "no-instance",
                  "its program has given up while it waited for an instance"});
             if (end->is_waiting()) {
                 end->give_up(why);
@@ -295,7 +295,7 @@ base::Result<void> StreamEnds::open(StreamEnd& end, StreamUse use,
 
 // A stream keeps this value, because the route table forgets the service during a long outage.
 base::Duration StreamEnds::outage_timeout_of(const StreamUse& use) const {
-    const ServiceEntry* service = of_.forwarder.table().service(use.service);
+    const ServiceEntry* service = of_.forwarding.table().service(use.service);
     if (service == nullptr) {
         return {};
     }
@@ -420,7 +420,7 @@ base::Result<void> StreamEnds::admit(StreamEnd& end, const envelope::StreamReque
         use.owner = request.from;
         use.is_authorized = true;  // its other end is here, and was checked
         incoming.caller = {request.from, request.peer, request.address == proxy_address_of_message};
-        const ServiceEntry* service = of_.forwarder.table().service(request.service);
+        const ServiceEntry* service = of_.forwarding.table().service(request.service);
         if (service != nullptr && of_.options.access.find(service->name) != nullptr) {
             incoming.caller.named = service->name;
         }
@@ -439,8 +439,8 @@ base::Result<void> StreamEnds::admit_to_instance(StreamEnd& end,
     if (const Refused why = why_forbidden(of_.options, use)) {
         log_.note_refused();
         log_.meter_refused(use.service);
-        of_.forwarder.refusal_log().note(Refusal::forbidden, use.service, use.owner, "streams",
-                                         *why, of_.now);
+        of_.forwarding.refusal_log().note(Refusal::forbidden, use.service, use.owner, "streams",
+                                          *why, of_.now);
         return base::forbidden(*why);
     }
     const Registration* instance = of_.services.registrations().find(use.service, use.address);

@@ -38,7 +38,7 @@ public:
         const base::Instant& now;
         const services::LocalServices& services;
         const StreamForwarder& links;
-        Forwarder& forwarder;
+        Forwarding& forwarding;
         Calls& calls;
         StreamTransport& transport;
         ConnectionLimits& limits;
@@ -50,9 +50,9 @@ public:
     };
     explicit StreamEnds(Shared shared)
         : of_(shared),
-          choice_(shared.forwarder, shared.reports),
-          tickets_(shared.options, shared.forwarder.table()),
-          log_(shared.calls.meters(), shared.forwarder.table(), shared.services, shared.reports,
+          choice_(shared.forwarding, shared.reports),
+          tickets_(shared.options, shared.forwarding.table()),
+          log_(shared.calls.meters(), shared.forwarding.table(), shared.services, shared.reports,
                shared.now) {}
 
     // Each of these opens a stream for `program`, which must exist until the stream is gone.

@@ -78,7 +78,7 @@ struct Context : Surroundings {
     }
     void review_by(base::Instant time) { schedule.review_at = std::min(schedule.review_at, time); }
 
-    // Subscriptions, feeds, readers and flows take places. Each stands for so many bytes.
+    // Subscriptions, feeds, readers and sequences take places. Each stands for so many bytes.
     static constexpr std::size_t place_bytes = 256;
     Quota::Lease take_places(const Quota::Holder& holder, std::size_t count) {
         return places.take(holder, count,

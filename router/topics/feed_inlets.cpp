@@ -24,8 +24,8 @@ FeedInlet::FeedInlet(Context& context, FeedInlets& all, const FeedKey& key)
       stream_(context, *this, key, [this](const Record& record) { on_record(record); }),
       began_at_(context.now) {}
 
-std::uint64_t FeedInlet::want(FedFlow& flow) {
-    wants_[++want_count_] = &flow;
+std::uint64_t FeedInlet::want(FedSequence& sequence) {
+    wants_[++want_count_] = &sequence;
     context_.wake(*this);
     return want_count_;
 }
@@ -80,17 +80,17 @@ void FeedInlet::on_record(const Record& record) {
     if (found == wants_.end()) {
         return;
     }
-    FedFlow& flow = *found->second;
+    FedSequence& sequence = *found->second;
     if (record.verb == Record::Verb::horizon && key().is_latest) {
-        flow.on_horizon(record.number);
+        sequence.on_horizon(record.number);
     } else if (record.verb == Record::Verb::dropped) {
-        for (Reader* reader : flow.readers) {
+        for (Reader* reader : sequence.readers) {
             reader->outlet.queue.untold_drops[reader->id] += record.number;
         }
     } else if (record.verb == Record::Verb::refusal) {
         wants_.erase(found);
         context_.wake(*this);
-        flow.on_want_ended(
+        sequence.on_want_ended(
             {envelope::as_printable(record.code, 32), envelope::as_printable(record.why, 512)});
     }
 }
@@ -103,20 +103,20 @@ void FeedInlet::on_message(const Record& record) {
         if (found == wants_.end()) {
             continue;
         }
-        FedFlow& flow = *found->second;
-        if (!is_topic_of(flow.interest.filter, record.topic) ||
+        FedSequence& sequence = *found->second;
+        if (!is_topic_of(sequence.interest.filter, record.topic) ||
             (!record.data && !key().is_latest) ||
-            (message && (message->origin->machine != flow.interest.source ||
-                         message->origin->incarnation != flow.incarnation))) {
+            (message && (message->origin->machine != sequence.interest.source ||
+                         message->origin->incarnation != sequence.incarnation))) {
             const base::Error why{"bad-frame", "the feed has brought a message that nobody wanted"};
             context_.note_refusal(why, key().name, key().peer);
             return stream_.close(why);
         }
         if (!message) {
-            message = base::make_local<Message>(context_.memory, flow.origin, record.stamp,
+            message = base::make_local<Message>(context_.memory, sequence.origin, record.stamp,
                                                 record.topic, record.data);
         }
-        flow.on_message(message, target.missed);
+        sequence.on_message(message, target.missed);
     }
 }
 

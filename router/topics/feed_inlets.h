@@ -1,16 +1,16 @@
-// FeedInlets: the feeds that this router has opened. Flows with the same FeedKey share one, and it
+// FeedInlets: the feeds that this router has opened. Sequences with the same FeedKey share one, and it
 // ends with its last want.
 #pragma once
 
 #include "router/topics/feed_stream.h"
-#include "router/topics/flow.h"
+#include "router/topics/sequence.h"
 
 namespace jetway::router::topics {
 
-// A flow whose messages come from a feed.
-class FedFlow : public Flow {
+// A sequence whose messages come from a feed.
+class FedSequence : public Sequence {
 public:
-    using Flow::Flow;
+    using Sequence::Sequence;
 
     virtual Start resume_at() const = 0;
     virtual void on_message(const MessagePtr& message, Missed missed) = 0;
@@ -28,8 +28,8 @@ public:
 
     const FeedKey& key() const { return stream_.key; }
     bool is_open() const { return stream_.opened_at && !stream_.ended; }
-    // The flow must cancel() its want before it is destroyed, unless the want has ended.
-    std::uint64_t want(FedFlow& flow);
+    // The sequence must cancel() its want before it is destroyed, unless the want has ended.
+    std::uint64_t want(FedSequence& sequence);
     void cancel(std::uint64_t want);
     void run() override;
 
@@ -43,7 +43,7 @@ private:
     FeedInlets& all_;
     FeedStream stream_;
     base::Instant began_at_;
-    std::map<std::uint64_t, FedFlow*> wants_;
+    std::map<std::uint64_t, FedSequence*> wants_;
     std::uint64_t want_count_ = 0;
     std::uint64_t wants_sent_ = 0;
 };

@@ -191,16 +191,16 @@ private:
         const base::Instant written_at =
             first_wants_at_ == context_.now ? accepted_at_ : context_.now;
         const Start start{want.incarnation, want.number, time_before(written_at, want.age_ms)};
-        const base::Result<std::shared_ptr<Flow>> flow =
-            want.source == here ? all_.publications_.flow(interest.filter, is_latest_)
+        const base::Result<std::shared_ptr<Sequence>> sequence =
+            want.source == here ? all_.publications_.sequence(interest.filter, is_latest_)
                                 : all_.sources_.for_feed(interest, start);
-        if (!flow) {
-            return flow.error();
+        if (!sequence) {
+            return sequence.error();
         }
-        if ((*flow)->incarnation != want.incarnation) {
+        if ((*sequence)->incarnation != want.incarnation) {
             return base::Error{"no-route", interest.source + " has restarted"};
         }
-        const std::optional<std::size_t> visited = add_reader(want.want, *flow, start);
+        const std::optional<std::size_t> visited = add_reader(want.want, *sequence, start);
         replayed += visited.value_or(0);
         return visited ? base::Result<void>() : context_.no_place();
     }

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "router/topics/publications.h"
-#include "router/topics/remote_flow.h"
+#include "router/topics/remote_sequence.h"
 
 namespace jetway::router::topics {
 

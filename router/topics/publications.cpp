@@ -20,20 +20,20 @@ base::Error bad_topic() {
 
 }  // namespace
 
-class Publications::OwnFlow final : public Flow {
+class Publications::OwnSequence final : public Sequence {
 public:
-    OwnFlow(Publications& all, Name& name, const std::string& filter, bool is_latest)
-        : Flow({all.context_.options.machine, filter, is_latest}, name.store),
+    OwnSequence(Publications& all, Name& name, const std::string& filter, bool is_latest)
+        : Sequence({all.context_.options.machine, filter, is_latest}, name.store),
           all_(all),
           name_(name) {
-        name.flows.at(filter).push_back(this);
+        name.sequences.at(filter).push_back(this);
         incarnation = all.context_.options.incarnation;
         predecessor = all.predecessor_;
         horizon = all.serial_;
     }
-    ~OwnFlow() override {
-        name_.flows.erase(interest.filter, this);
-        if (name_.flows.empty() && !name_.catalog_entry) {
+    ~OwnSequence() override {
+        name_.sequences.erase(interest.filter, this);
+        if (name_.sequences.empty() && !name_.catalog_entry) {
             all_.names_.erase(all_.names_.find(name_of(interest.filter)));
         }
     }
@@ -50,24 +50,24 @@ Publications::Publications(Context& context)
       serial_(lasting_serial_min +
               base::Random(context.options.incarnation).below(lasting_serial_min)) {}
 
-std::shared_ptr<Flow> Publications::flow(const std::string& filter, bool is_latest) {
+std::shared_ptr<Sequence> Publications::sequence(const std::string& filter, bool is_latest) {
     Name& name = names_[std::string(name_of(filter))];
-    for (OwnFlow* one : name.flows.at(filter)) {
+    for (OwnSequence* one : name.sequences.at(filter)) {
         if (one->interest.filter == filter && one->interest.is_latest == is_latest) {
             return {one->shared_from_this(), one};
         }
     }
-    return std::make_shared<OwnFlow>(*this, name, filter, is_latest);
+    return std::make_shared<OwnSequence>(*this, name, filter, is_latest);
 }
 
 template <typename Visit>
 void Publications::for_each_match(Name& name, std::string_view topic, const Visit& visit) {
-    name.flows.for_each_candidate(topic, [&](Flow* flow) {
-        if (matches(flow->interest.filter, topic)) {
-            if (flow->interest.is_latest) {
-                context_.wake(*flow);
+    name.sequences.for_each_candidate(topic, [&](Sequence* sequence) {
+        if (matches(sequence->interest.filter, topic)) {
+            if (sequence->interest.is_latest) {
+                context_.wake(*sequence);
             }
-            visit(*flow);
+            visit(*sequence);
         }
     });
 }
@@ -263,9 +263,9 @@ base::Result<void> Publications::add(Name& name, Publisher& publisher, std::stri
         ++name.messages;
         name.bytes += data.size();
     }
-    for_each_match(name, topic, [&](Flow& flow) {
-        if (flow.interest.is_latest || !is_restored) {
-            flow.deliver(message, missed);
+    for_each_match(name, topic, [&](Sequence& sequence) {
+        if (sequence.interest.is_latest || !is_restored) {
+            sequence.deliver(message, missed);
         }
     });
     return {};
@@ -311,7 +311,8 @@ void Publications::end_values(Name& name, const std::vector<MessagePtr>& values)
         stamp.serial = ++serial_;
         const auto gone = base::make_local<Message>(context_.memory, value->origin, stamp,
                                                     value->topic(), std::nullopt);
-        for_each_match(name, value->topic(), [&](Flow& flow) { flow.deliver_gone(gone, value); });
+        for_each_match(name, value->topic(),
+                       [&](Sequence& sequence) { sequence.deliver_gone(gone, value); });
     }
 }
 
@@ -341,7 +342,7 @@ void Publications::review() {
         if (has_ended && std::exchange(name.catalog_entry, nullptr)) {
             changed_names_.push_back(at->first);
         }
-        at = has_ended && name.flows.empty() ? names_.erase(at) : std::next(at);
+        at = has_ended && name.sequences.empty() ? names_.erase(at) : std::next(at);
     }
 }
 
@@ -350,8 +351,8 @@ void Publications::mark_watched() {
         for (const Values::Value& value : name.store->values.all()) {
             Message& message = *value.message;
             message.is_watched = false;
-            for_each_match(name, message.topic(), [&message](const Flow& flow) {
-                message.is_watched = message.is_watched || flow.interest.is_latest;
+            for_each_match(name, message.topic(), [&message](const Sequence& sequence) {
+                message.is_watched = message.is_watched || sequence.interest.is_latest;
             });
         }
     }

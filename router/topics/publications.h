@@ -1,12 +1,12 @@
 // Publications: what this machine's clients publish. It checks their rights, numbers and stores
-// their messages, and gives them to the flows whose filter matches.
+// their messages, and gives them to the sequences whose filter matches.
 #pragma once
 
 #include "envelope/cursor.h"
 #include "router/topics/ended_topics.h"
 #include "router/topics/filter_tree.h"
-#include "router/topics/flow.h"
 #include "router/topics/publisher_numbers.h"
+#include "router/topics/sequence.h"
 
 namespace jetway::router::topics {
 
@@ -19,7 +19,7 @@ public:
     // `pairs` is the rest of `publish` or `restore`.
     void publish(Connection& client, envelope::Cursor pairs, bool is_restored);
     void on_client_ended(TerminalId client);
-    std::shared_ptr<Flow> flow(const std::string& filter, bool is_latest);
+    std::shared_ptr<Sequence> sequence(const std::string& filter, bool is_latest);
 
     bool is_published(std::string_view name) const;
     // The names for which is_published() may have changed since the last call.
@@ -36,12 +36,12 @@ public:
     bool empty() const { return names_.empty(); }
 
 private:
-    class OwnFlow;
+    class OwnSequence;
     struct Name {
         std::shared_ptr<Store> store = std::make_shared<Store>();
         // When the values of each publisher are gone: never, while it is connected.
         std::map<std::uint64_t, base::Instant> publishers;
-        FilterTree<OwnFlow*> flows;
+        FilterTree<OwnSequence*> sequences;
         Quota::Lease catalog_entry;
         std::uint64_t messages = 0;
         std::uint64_t bytes = 0;

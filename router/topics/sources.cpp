@@ -1,12 +1,12 @@
 #include "router/table/catalog_changes.h"
 #include "router/topics/filter.h"
-#include "router/topics/remote_flow.h"
+#include "router/topics/remote_sequence.h"
 
 namespace jetway::router::topics {
 
 namespace {
 
-constexpr std::size_t equal_flows_max = 16;
+constexpr std::size_t equal_sequences_max = 16;
 
 }  // namespace
 
@@ -35,10 +35,10 @@ void Sources::on_machine_changed(const std::string& machine, const envelope::Cat
             new_listings_.emplace(entry.service, machine);
             context_.schedule.has_news = true;
         }
-        wake_flows(machine, entry.service);
+        wake_sequences(machine, entry.service);
     }
     if (known.way != now.way || now.names.empty()) {
-        wake_flows(machine, {});
+        wake_sequences(machine, {});
     }
     known = std::move(now);
     if (known.names.empty()) {
@@ -47,54 +47,55 @@ void Sources::on_machine_changed(const std::string& machine, const envelope::Cat
 }
 
 // An empty name stands for all.
-void Sources::wake_flows(const std::string& machine, std::string_view name) {
-    for (auto at = flows_.lower_bound({machine, std::string(name)});
-         at != flows_.end() && at->first.source == machine && at->first.filter.starts_with(name);
+void Sources::wake_sequences(const std::string& machine, std::string_view name) {
+    for (auto at = sequences_.lower_bound({machine, std::string(name)});
+         at != sequences_.end() && at->first.source == machine &&
+         at->first.filter.starts_with(name);
          ++at) {
         context_.wake(*at->second);
     }
 }
 
-// After a relay's restart, its readers return at different serials. One that is behind all flows gets
-// another flow, which fetches the gap. The feed still carries each new message once.
-std::shared_ptr<RemoteFlow> Sources::flow(const Interest& interest, const Start& start) {
+// After a relay's restart, its readers return at different serials. One that is behind all sequences gets
+// another sequence, which fetches the gap. The feed still carries each new message once.
+std::shared_ptr<RemoteSequence> Sources::sequence(const Interest& interest, const Start& start) {
     std::size_t count = 0;
-    for (auto [at, end] = flows_.equal_range(interest); at != end; ++at) {
-        if (at->second->covers(start) || ++count == equal_flows_max) {
+    for (auto [at, end] = sequences_.equal_range(interest); at != end; ++at) {
+        if (at->second->covers(start) || ++count == equal_sequences_max) {
             return {at->second->shared_from_this(), at->second};
         }
     }
-    auto added = std::make_shared<RemoteFlow>(*this, interest, start);
+    auto added = std::make_shared<RemoteSequence>(*this, interest, start);
     context_.wake(*added);
     return added;
 }
 
-std::shared_ptr<Flow> Sources::for_subscriber(const Interest& interest, const Start& start) {
-    return flow(interest, start);
+std::shared_ptr<Sequence> Sources::for_subscriber(const Interest& interest, const Start& start) {
+    return sequence(interest, start);
 }
 
-base::Result<std::shared_ptr<Flow>> Sources::for_feed(const Interest& interest,
-                                                      const Start& start) {
+base::Result<std::shared_ptr<Sequence>> Sources::for_feed(const Interest& interest,
+                                                          const Start& start) {
     const std::string& here = context_.options.machine;
     if (!listings_.contains({std::string(name_of(interest.filter)), interest.source})) {
         return base::Error{"no-route", here + " knows no such publisher"};
     }
-    const std::shared_ptr<RemoteFlow> found = flow(interest, start);
+    const std::shared_ptr<RemoteSequence> found = sequence(interest, start);
     if (!found->may_relay()) {
         return base::Error{"not-relayed", here + " doesn't relay this topic"};
     }
-    return std::shared_ptr<Flow>(found);
+    return std::shared_ptr<Sequence>(found);
 }
 
 void Sources::review() {
-    for (const auto& [interest, one] : flows_) {
+    for (const auto& [interest, one] : sequences_) {
         context_.wake(*one);
     }
 }
 
 void Sources::remove_evicted() {
-    for (auto next = flows_.begin(); next != flows_.end();) {
-        RemoteFlow& one = *(next++)->second;
+    for (auto next = sequences_.begin(); next != sequences_.end();) {
+        RemoteSequence& one = *(next++)->second;
         const std::shared_ptr<Task> alive = one.shared_from_this();
         one.remove_evicted();
     }
@@ -104,7 +105,7 @@ void Sources::report(Report& to) const {
     for (const auto& [name, machine] : listings_) {
         to.published.push_back({name, machine});
     }
-    for (const auto& [interest, one] : flows_) {
+    for (const auto& [interest, one] : sequences_) {
         to.wants.push_back(one->report());
     }
 }

@@ -5,7 +5,7 @@
 #include <set>
 
 #include "envelope/cursor.h"
-#include "router/topics/flow.h"
+#include "router/topics/sequence.h"
 
 namespace jetway::router::topics {
 

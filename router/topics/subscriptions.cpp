@@ -44,12 +44,12 @@ public:
         const auto position = request_.after.extract(source);
         Start start = position ? position.mapped() : Start{};
         start.at = began_at_;
-        std::shared_ptr<Flow> flow =
+        std::shared_ptr<Sequence> sequence =
             source == context_.options.machine
-                ? all_.publications_.flow(filter(), is_latest_)
+                ? all_.publications_.sequence(filter(), is_latest_)
                 : all_.sources_.for_subscriber({source, filter(), is_latest_, request_.is_direct},
                                                start);
-        if (add_reader(++reader_count_, flow, start)) {
+        if (add_reader(++reader_count_, sequence, start)) {
             by_source_[source] = reader_count_;
         } else {
             end(context_.no_place());
@@ -100,16 +100,16 @@ public:
     // If the source returns, the messages that it has published until now are no longer owed.
     void end_reader(Reader& reader, const base::Error& /*why*/) override {
         began_at_ = std::max(began_at_, context_.now - Log::age_max);
-        by_source_.erase(reader.flow->interest.source);
+        by_source_.erase(reader.sequence->interest.source);
         readers_.erase(ReaderId{reader.id});
     }
 
     void on_forbidden(Reader& reader, const base::Error& why) override {
         const bool has_source = std::ranges::any_of(readers_, [this](const auto& one) {
-            const Flow& flow = *one.second.flow;
-            return flow.interest.source == context_.options.machine
+            const Sequence& sequence = *one.second.sequence;
+            return sequence.interest.source == context_.options.machine
                        ? all_.publications_.is_published(name_of(filter()))
-                       : !flow.is_forbidden;
+                       : !sequence.is_forbidden;
         });
         if (!has_source) {
             end(why);
@@ -184,7 +184,7 @@ private:
         packer.array(6).text("messages").number(key_.second).text(last.message->origin->machine);
         const Reader* reader = find_reader(last.reader);
         reader != nullptr
-            ? packer.binary(position_of(reader->flow->incarnation, reader->highest_sent()))
+            ? packer.binary(position_of(reader->sequence->incarnation, reader->highest_sent()))
             : packer.nil();
         packer.number(dropped).array(count);
         return head;
@@ -196,7 +196,7 @@ private:
             const auto joined = by_source_.find(shown.first);
             const Reader* reader =
                 joined != by_source_.end() ? find_reader(joined->second) : nullptr;
-            if (reader != nullptr && reader->flow->horizon == 0 &&
+            if (reader != nullptr && reader->sequence->horizon == 0 &&
                 context_.gossip.selected(shown.first) != nullptr &&
                 all_.sources_.listings().contains({place_->first, shown.first})) {
                 continue;
@@ -209,9 +209,9 @@ private:
             const ReaderId id = reader != nullptr ? reader->id : ++reader_count_;
             for (const std::string& topic : shown.second) {
                 const Values::Value* value =
-                    reader != nullptr ? reader->flow->store->values.find(topic) : nullptr;
+                    reader != nullptr ? reader->sequence->store->values.find(topic) : nullptr;
                 if (is_latest_ && (value == nullptr || value->message->origin->incarnation !=
-                                                           reader->flow->incarnation)) {
+                                                           reader->sequence->incarnation)) {
                     queue.push(base::make_local<Message>(context_.memory, origin, Stamp{}, topic,
                                                          std::nullopt),
                                id, 0);

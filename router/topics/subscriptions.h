@@ -1,9 +1,9 @@
-// Subscriptions: those of this machine's clients. Each one reads a flow from every machine that
+// Subscriptions: those of this machine's clients. Each one reads a sequence from every machine that
 // publishes its name, and sends as much as its client has given credit for.
 #pragma once
 
 #include "router/topics/publications.h"
-#include "router/topics/remote_flow.h"
+#include "router/topics/remote_sequence.h"
 
 namespace jetway::router::topics {
 

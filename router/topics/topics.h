@@ -1,10 +1,10 @@
 // Topics: live data that programs publish and subscribe to (docs/topics.md).
 //
-//   client ─► Publications ─► Flow ─► FeedOutlets ═══► FeedInlets ─► Flow ─► Subscriptions ─► client
+//   client ─► Publications ─► Sequence ─► FeedOutlets ═══► FeedInlets ─► Sequence ─► Subscriptions ─► client
 //             numbers, stores   │      a Queue each      Sources       │      a Queue each
 //                               └─► Subscriptions                      └─► FeedOutlets, at a relay
 //
-// A Flow is one source's messages for one filter and mode. Its readers share it, so the flows of all
+// A Sequence is one source's messages for one filter and mode. Its readers share it, so the sequences of all
 // routers form a tree. Nothing ever waits for a reader: its Queue replaces or drops messages instead.
 //
 // This class passes the router's events to these parts.
@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "envelope/stream_request.h"
-#include "router/forwarding/refusal_log.h"
+#include "router/refusals/refusal_log.h"
 #include "router/stream_ends/stream_transport.h"
 #include "router/topics/kept_counts.h"
 

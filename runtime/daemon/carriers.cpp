@@ -132,7 +132,7 @@ void Carrier::finish() {
 Carriers::Carriers(io::Loop& loop, router::Router& router, OnReport on_report)
     : loop_(loop), router_(router), on_report_(std::move(on_report)), timer_(loop, [this] {
           // One write can take a slow listener longer than the router waits for its progress.
-          for (const auto& [id, since] : router_.forwarder().flow().congested_services()) {
+          for (const auto& [id, since] : router_.forwarding().backpressure().congested_services()) {
               const auto carrier = carriers_.find(id);
               if (carrier != carriers_.end() && router_.output(id) != nullptr) {
                   carrier->second->count_written(*router_.output(id));
@@ -389,7 +389,7 @@ void Carriers::carry_out(const router::Router::Effects& effects) {
         on_effects_(effects);
     }
     write(effects.writes);
-    for (const router::Forwarder::Pause& pause : effects.pauses) {
+    for (const router::Backpressure::Pause& pause : effects.pauses) {
         if (const auto carrier = carriers_.find(pause.service); carrier != carriers_.end()) {
             carrier->second->pause(pause.pause);
         }

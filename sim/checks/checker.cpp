@@ -137,8 +137,8 @@ void Checker::follow(const World& world, HostId from, std::uint32_t machine) {
 
 void Checker::check_bounds(const World& world, HostId id) {
     const router::Router& router = *world.host(id).router;
-    const router::Counters& c = router.forwarder().counters();
-    const std::size_t waiting = router.forwarder().waiting();
+    const router::Counters& c = router.forwarding().counters();
+    const std::size_t waiting = router.forwarding().waiting();
     if (c.taken() != c.done() + waiting) {
         violate(world, world.host(id).name + ": envelopes are unaccounted for: " +
                            std::to_string(c.received) + " in + " + std::to_string(c.originated) +
@@ -152,7 +152,8 @@ void Checker::check_bounds(const World& world, HostId id) {
     if (router.gossip().known_machines() > options.gossip.max_machines) {
         violate(world, world.host(id).name + ": more machines than limits.machines");
     }
-    if (router.forwarder().flow().held().waiting_bytes() > options.terminal.held + (1U << 20U)) {
+    if (router.forwarding().backpressure().held().waiting_bytes() >
+        options.terminal.held + (1U << 20U)) {
         violate(world, world.host(id).name + ": more than limits.held waits");
     }
     if (router.topics().memory() > options.topic_memory) {
@@ -495,7 +496,7 @@ std::string Checker::unsettled(const World& world) {
                 return other.second != id && !ignored_.contains(other.first) &&
                        costs[other.second] < envelope::infinity;
             }));
-        const router::FlowControl& holds = world.host(id).router->forwarder().flow();
+        const router::Backpressure& holds = world.host(id).router->forwarding().backpressure();
         if (!holds.empty() || holds.sent_holds() > 0) {
             return name + " still holds " + std::to_string(holds.held().size()) +
                    " destinations, and has told " + std::to_string(holds.sent_holds()) + " to hold";

@@ -37,7 +37,7 @@ bool was_just_sent_a_job(const World& world, HostId worker) {
 
 // Such a worker waits for its next trial job.
 bool has_failing_worker(const router::Router& router) {
-    const router::ServiceEntry* pool = router.forwarder().table().service(service_name::pool);
+    const router::ServiceEntry* pool = router.forwarding().table().service(service_name::pool);
     return pool != nullptr && std::ranges::any_of(pool->offers, [](const router::Offer& offer) {
                return offer.here != 0 && offer.is_failing;
            });

@@ -189,7 +189,7 @@ void CallLoad::check_placement(const Role& role, const JobLedger::Entry& entry) 
     const auto is_elsewhere = [&](const Instance& one) {
         const router::Router* router = stage_.world.host(one.host).router.get();
         const auto* pool =
-            router != nullptr ? router->forwarder().table().service(service_name::pool) : nullptr;
+            router != nullptr ? router->forwarding().table().service(service_name::pool) : nullptr;
         return one.host != role.host && pool != nullptr &&
                std::ranges::any_of(pool->offers, [](const router::Offer& offer) {
                    return offer.here != 0 && !offer.is_failing;

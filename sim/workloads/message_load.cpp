@@ -156,7 +156,7 @@ std::string MessageLoad::blocked_service() const {
         const router::Router* router = world.host(host).router.get();
         for (const std::string& name : with_breaker_) {
             const auto* entry =
-                router != nullptr ? router->forwarder().table().service(name) : nullptr;
+                router != nullptr ? router->forwarding().table().service(name) : nullptr;
             if (entry != nullptr && entry->balancing != nullptr &&
                 (entry->balancing->breakers.blocks_any(world.now()) ||
                  entry->balancing->breakers_here.blocks_any(world.now()))) {

@@ -222,7 +222,7 @@ void Servers::check_choice(HostId host, const router::StreamUse& chosen, bool is
     const std::string& address = chosen.address;
     // A connection waits for a machine that has lost its route a moment ago.
     const router::MachineEntry* machine =
-        world_.host(host).router->forwarder().table().machine(chosen.machine);
+        world_.host(host).router->forwarding().table().machine(chosen.machine);
     const auto was_up = [&address](const envelope::CatalogService& entry) {
         return entry.address == address && entry.health == envelope::Health::up;
     };
@@ -238,7 +238,7 @@ void Servers::count(HostId host, bool retry) {
     constexpr std::uint64_t at_once = 10;  // retries that are always allowed
     constexpr std::uint64_t share = 5;     // then one for so many connections
     const router::ServiceEntry* known =
-        world_.host(host).router->forwarder().table().service(served);
+        world_.host(host).router->forwarding().table().service(served);
     Budget& budget = budgets_[host];
     if (budget.of.lock() != known->connecting) {
         budget = {.of = known->connecting};

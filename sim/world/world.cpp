@@ -452,7 +452,7 @@ void World::turn(HostId id) {
             host.tunnels->write(terminal);
             flush(id, terminal);
         }
-        for (const router::Forwarder::Pause& pause : effects.pauses) {
+        for (const router::Backpressure::Pause& pause : effects.pauses) {
             if (pause.pause) {
                 host.paused.insert(pause.service);
             } else if (host.paused.erase(pause.service) > 0 &&

@@ -48,7 +48,7 @@ function(jetway_test path)
 endfunction()
 
 # This test tries a million decisions, so it is optimized.
-set_source_files_properties(router/forwarding/decision_test.cpp PROPERTIES
+set_source_files_properties(router/decision/decision_test.cpp PROPERTIES
                             SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON COMPILE_OPTIONS $<$<CONFIG:Release>:-O2>)
 # allocations.cpp replaces `operator new`. The compiler must not see that while it compiles other files.
 set_source_files_properties(envelope/allocations.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
@@ -129,12 +129,14 @@ jetway_broken_test(router/streams/*.cpp stream_timeouts JETWAY_WITHOUT_STREAM_TI
 jetway_broken_test(router/discovery/*.cpp rejoining JETWAY_WITHOUT_REJOINING)
 jetway_broken_test(router/stream_ends/stream_access.cpp stream_access JETWAY_WITHOUT_STREAM_ACCESS)
 jetway_broken_test(router/stream_ends/stream_access.cpp tunnel_choice JETWAY_WITHOUT_TUNNEL_CHOICE)
-jetway_broken_test(router/forwarding/forwarder_shortcut.cpp direct_shortcut JETWAY_WITHOUT_DIRECT_SHORTCUT)
+jetway_broken_test(router/forwarding/shortcut.cpp direct_shortcut JETWAY_WITHOUT_DIRECT_SHORTCUT)
 jetway_broken_test(router/links/role_directory.cpp role_proofs JETWAY_WITHOUT_ROLE_PROOFS)
-jetway_broken_test(router/forwarding/confinement.cpp confinement JETWAY_WITHOUT_CONFINEMENT_CHECK)
+jetway_broken_test(router/links/confined_links.cpp confinement JETWAY_WITHOUT_CONFINEMENT_CHECK)
 jetway_broken_test(router/local_clients.cpp backlogs JETWAY_WITHOUT_BACKLOGS)
 jetway_broken_test(router/links/neighbour.cpp mark JETWAY_WITHOUT_MARK)
-jetway_broken_test(router/forwarding/refuser.cpp doubt JETWAY_WITHOUT_DOUBT)
+jetway_broken_test(router/delivery/outflows.cpp doubt JETWAY_WITHOUT_DOUBT)
+jetway_broken_test(router/delivery/outflows.cpp once JETWAY_WITHOUT_ONCE)
+jetway_broken_test(router/forwarding/flow_entrance.cpp request_tags JETWAY_WITHOUT_REQUEST_TAGS)
 jetway_broken_test(router/services/breaker.cpp closing_breakers JETWAY_WITHOUT_CLOSING_BREAKERS)
 jetway_broken_test(router/delivery/outflows.cpp receipts JETWAY_WITHOUT_RECEIPTS)
 jetway_broken_test(router/delivery/inflows.cpp numbers JETWAY_WITHOUT_NUMBERS)

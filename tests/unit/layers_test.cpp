@@ -2,6 +2,7 @@
 // it. The pure rooms make no system calls, read no clock, start no threads and write no logs.
 #include <doctest/doctest.h>
 
+#include <algorithm>
 #include <filesystem>
 #include <fstream>
 #include <map>
@@ -26,9 +27,13 @@ Rooms operator+(Rooms some, const Rooms& more) {
     return some;
 }
 
-// The folders of one library may include each other.
-const Rooms core = {"router/connections", "router/table",  "router/links",   "router/forwarding",
-                    "router/calls",       "router/events", "router/delivery"};
+// These three may include each other. Each folder of `envelope_path` may include those before it.
+const Rooms ground = {"router/connections", "router/table", "router/links"};
+const std::vector<std::string> envelope_path = {
+    "router/transit", "router/backpressure", "router/decision", "router/guards",
+    "router/calls",   "router/refusals",     "router/delivery", "router/forwarding"};
+const Rooms core =
+    ground + Rooms(envelope_path.begin(), envelope_path.end()) + Rooms{"router/events"};
 const Rooms farm = {"router/pools", "router/jobs"};
 const Rooms features = farm + Rooms{"router/stream_ends", "router/topics", "router/direct"};
 const Rooms below_router = {"base",
@@ -40,6 +45,11 @@ const Rooms below_router = {"base",
                             "protocols/enrollment"};
 const Rooms up_to_core = core + below_router + Rooms{"router/streams"};
 const Rooms mesh = below_router + core + features + Rooms{"router/control", "router"};
+
+Rooms below(const std::string& folder) {
+    return ground + below_router + Rooms{"router/streams"} +
+           Rooms(envelope_path.begin(), std::ranges::find(envelope_path, folder));
+}
 
 Rooms mesh_and(const Rooms& more) {
     return mesh + more;
@@ -55,12 +65,17 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"protocols/tracing", {"base", "envelope"}},
     {"protocols/names", {"base", "envelope"}},
     {"protocols/enrollment", {"base", "envelope"}},
-    {"router/connections", up_to_core},
-    {"router/table", up_to_core},
-    {"router/links", up_to_core},
-    {"router/delivery", up_to_core},
-    {"router/forwarding", up_to_core},
-    {"router/calls", up_to_core},
+    {"router/connections", below("router/transit")},
+    {"router/table", below("router/transit")},
+    {"router/links", below("router/transit")},
+    {"router/transit", below("router/transit")},
+    {"router/backpressure", below("router/backpressure")},
+    {"router/decision", below("router/decision")},
+    {"router/guards", below("router/guards")},
+    {"router/calls", below("router/calls")},
+    {"router/refusals", below("router/refusals")},
+    {"router/delivery", below("router/delivery")},
+    {"router/forwarding", below("router/forwarding")},
     {"router/events", up_to_core},
     {"router/jobs", up_to_core},
     {"router/pools", up_to_core + farm},
@@ -153,7 +168,7 @@ bool may_have(const std::string& room, const std::string& line) {
 
 TEST_SUITE("layers") {
     TEST_CASE("each room includes only itself and the rooms below it") {
-        for (const auto& [room, below] : may_include) {
+        for (const auto& [room, lower] : may_include) {
             REQUIRE_FALSE(sources(room).empty());
             for (const fs::path& path : sources(room)) {
                 for (const std::string& line : lines(path)) {
@@ -174,6 +189,18 @@ TEST_SUITE("layers") {
         CHECK_FALSE(may_have("router/topics", "#include \"router/pools/farm.h\""));
     }
 
+    TEST_CASE("only the first router's class binds: those of the other routers don't include it") {
+        for (const char* name : {"forwarder", "deliverer", "flow_entrance", "parts"}) {
+            for (const char* ending : {".h", ".cpp"}) {
+                const auto all = lines(root / "router/forwarding" / (std::string(name) + ending));
+                REQUIRE_FALSE(all.empty());
+                CHECK(std::ranges::count(all, "#include \"router/forwarding/binder.h\"") == 0);
+            }
+        }
+        CHECK_FALSE(may_have("router/links", "#include \"router/transit/planted.h\""));
+        CHECK_FALSE(may_have("router/refusals", "#include \"router/delivery/planted.h\""));
+    }
+
     TEST_CASE("the core makes no system call, reads no clock, starts no thread and writes no log") {
         for (const std::string& room : pure) {
             for (const fs::path& path : sources(room)) {
@@ -188,7 +215,7 @@ TEST_SUITE("layers") {
     }
 
     TEST_CASE("libuv and c-ares are used in runtime/io alone") {
-        for (const auto& [room, below] : may_include) {
+        for (const auto& [room, lower] : may_include) {
             for (const fs::path& path : sources(room)) {
                 for (const std::string& line : lines(path)) {
                     INFO(path.string());

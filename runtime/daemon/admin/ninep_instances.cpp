@@ -185,7 +185,7 @@ bool NinepInstances::can_dial(const mounts::Mounts::Connect& wanted) {
     }
     // A confined member must not choose what this machine dials.
     const router::ServiceEntry* service =
-        carriers_.router().forwarder().table().service(wanted.service);
+        carriers_.router().forwarding().table().service(wanted.service);
     if (carriers_.router().options().access.protects(wanted.service) ||
         (service != nullptr && service->has_confined)) {
         return false;

@@ -12,7 +12,7 @@
 
 namespace jetway::daemon {
 
-using NotTaken = router::Forwarder::NotTaken;
+using NotTaken = router::OwnServices::NotTaken;
 using router::Refusal;
 
 namespace {

@@ -50,9 +50,9 @@ private:
         std::unique_ptr<HttpCall> http{};
     };
 
-    std::optional<router::Forwarder::NotTaken> take(const router::Transit& transit,
-                                                    const std::string& service,
-                                                    std::string_view owner);
+    std::optional<router::OwnServices::NotTaken> take(const router::Transit& transit,
+                                                      const std::string& service,
+                                                      std::string_view owner);
     void turn();
     void begin(std::uint64_t number, Call& call);
     void on_done(std::uint64_t number, const base::Result<unsigned>& status);

@@ -4,7 +4,7 @@
 
 #include "envelope/hello.h"
 #include "gossip/gossip.h"
-#include "router/forwarding/forwarder.h"
+#include "router/forwarding/forwarding.h"
 #include "router/links/peering.h"
 #include "router/services/local_services.h"
 
@@ -47,12 +47,12 @@ public:
                 ->terminal.send_control(envelope::Kind::announce, announce.body, now_);
         }
         peering_.send_acks(now_);
-        forwarder_.on_deadline(now_);
-        forwarder_.flow_turn(now_);
-        forwarder_.send_pieces(now_);
+        forwarding_.on_deadline(now_);
+        forwarding_.turn(now_);
+        forwarding_.send_pieces(now_);
     }
 
-    const Counters& counters() const { return forwarder_.counters(); }
+    const Counters& counters() const { return forwarding_.counters(); }
 
 private:
     // Routes and services reach the table only here, between two envelopes.
@@ -63,7 +63,7 @@ private:
         }
         if (table_.behind(gossip_, services_) > 0) {
             table_.update(gossip_, services_, &availability_, now_);
-            forwarder_.on_table_changed(now_);
+            forwarding_.on_table_changed(now_);
         }
     }
 
@@ -86,10 +86,10 @@ private:
             case envelope::Kind::envelope:
                 peering_.on_envelope(
                     peer, envelope::header_size + frame.pin.size() + frame.body.size(), now_);
-                return forwarder_.on_envelope(peer, frame, now_);
+                return forwarding_.on_envelope(peer, frame, now_);
             case envelope::Kind::piece:
                 if (auto whole = peering_.on_piece(peer, frame, now_)) {
-                    forwarder_.on_envelope(peer, whole->frame, now_);
+                    forwarding_.on_envelope(peer, whole->frame, now_);
                 }
                 return;
             case envelope::Kind::announce:
@@ -98,11 +98,11 @@ private:
             case envelope::Kind::ack:
                 return peering_.on_ack(peer, frame.body, now_);
             case envelope::Kind::hold:
-                return forwarder_.flow().held().on_hold(
+                return forwarding_.backpressure().held().on_hold(
                     *link, envelope::read_hold(frame.body).value_or(""), now_,
                     envelope::read_allowance(frame.body));
             case envelope::Kind::resume:
-                return forwarder_.flow().held().on_resume(
+                return forwarding_.backpressure().held().on_resume(
                     *link, envelope::read_hold(frame.body).value_or(""), now_);
             default:
                 return;
@@ -130,10 +130,9 @@ private:
     RouteTable table_{options_.machine};
     Availability availability_{options_, table_};
     Paths paths_{peering_.neighbours(), table_, gossip_};
-    Forwarder forwarder_{options_, connections_,  peering_.neighbours(),   table_, paths_,
-                         calls_,   availability_, services_.attachments(), {}};
-    Calls calls_{options_, connections_, forwarder_.destinations(), forwarder_.counters(),
-                 forwarder_};
+    Forwarding forwarding_{options_, connections_,  peering_.neighbours(),   table_, paths_,
+                           calls_,   availability_, services_.attachments(), {}};
+    Calls calls_{options_, connections_, forwarding_.destinations(), forwarding_.counters(), forwarding_.outlet()};
 };
 
 }  // namespace jetway::router

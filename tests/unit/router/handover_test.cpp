@@ -103,13 +103,13 @@ TEST_SUITE("router.handover") {
         submit_hairpin(sender);
         mesh.wait(milliseconds(100));
         Router& router = mesh["a"];
-        REQUIRE(router.forwarder().waiting() == 2);
+        REQUIRE(router.forwarding().waiting() == 2);
 
         router.announce_stop(mesh.now);
         REQUIRE(router.hand_over_clients(mesh.now));
         mesh.wait(milliseconds(10));
         CHECK(caller.take(Kind::returned).size() == 1);
-        const Counters& counters = router.forwarder().counters();
+        const Counters& counters = router.forwarding().counters();
         CHECK(counters.handed_over == 2);
         CHECK(counters.refused_in_all() == 0);
         CHECK(counters.taken() == counters.done());

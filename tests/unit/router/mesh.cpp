@@ -166,10 +166,10 @@ void Mesh::flush(Node& of, TerminalId id) {
 void Mesh::turn(Node& of) {
     Router& router = *of.router;
     router.end_turn(now);
-    const Counters& c = router.forwarder().counters();
-    CHECK(c.taken() == c.done() + router.forwarder().waiting());
+    const Counters& c = router.forwarding().counters();
+    CHECK(c.taken() == c.done() + router.forwarding().waiting());
     Router::Effects effects = router.take_effects();
-    for (const Forwarder::Pause& pause : effects.pauses) {
+    for (const Backpressure::Pause& pause : effects.pauses) {
         for (auto& pipe : pipes_) {
             for (std::size_t end = 0; end < 2; ++end) {
                 if (pipe->open && pipe->ends[end].node == &of &&
@@ -350,7 +350,7 @@ void Mesh::wait(base::Duration duration) {
 }
 
 std::uint64_t refused(Mesh& mesh, Refusal why) {
-    return mesh["a"].forwarder().counters().refused[static_cast<std::size_t>(why)];
+    return mesh["a"].forwarding().counters().refused[static_cast<std::size_t>(why)];
 }
 
 void line(Mesh& mesh, const std::function<void(Options&)>& change_a,

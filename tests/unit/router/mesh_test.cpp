@@ -34,7 +34,7 @@ TEST_SUITE("router.mesh") {
         got = asker.envelopes();
         REQUIRE(got.size() == 1);
         CHECK(got[0].data() == "answer");
-        CHECK(mesh["b"].forwarder().counters().forwarded == 2);
+        CHECK(mesh["b"].forwarding().counters().forwarded == 2);
     }
 
     TEST_CASE("the hop limit is enough for the distance or the router where it ends says so") {
@@ -180,7 +180,7 @@ TEST_SUITE("router.mesh") {
         }
         CHECK(asker.envelopes().empty());
         CHECK(gpu.envelopes().size() == sent);
-        CHECK(mesh["a"].forwarder().waiting() == 0);
+        CHECK(mesh["a"].forwarding().waiting() == 0);
     }
 
     TEST_CASE("what waits in vain for a feasible route is no-route after request_timeout") {
@@ -194,13 +194,13 @@ TEST_SUITE("router.mesh") {
         mesh.run();
         asker.send("gpu@c");
         mesh.run();
-        const std::size_t waiting = mesh["a"].forwarder().waiting();
+        const std::size_t waiting = mesh["a"].forwarding().waiting();
         CHECK(waiting == 1);
         mesh.wait(milliseconds(499));
         CHECK(asker.envelopes().empty());
         mesh.wait(milliseconds(1));
         CHECK(asker.error() == "no-route");
-        CHECK(mesh["a"].forwarder().waiting() == 0);
+        CHECK(mesh["a"].forwarding().waiting() == 0);
         mesh.wait(seconds(15));
         asker.send("gpu@c");
         CHECK(asker.error() == "no-route");
@@ -220,7 +220,7 @@ TEST_SUITE("router.mesh") {
             asker.send("router@c", std::string(1000, 'x'));
         }
         mesh.run();
-        const std::size_t waiting = mesh["a"].forwarder().waiting();
+        const std::size_t waiting = mesh["a"].forwarding().waiting();
         CHECK(waiting > 5);
         CHECK(waiting < 20);
         std::size_t overloaded = 0;

@@ -149,7 +149,7 @@ void Narrator::on_turn(sim::World& world, sim::HostId id) {
         tell_changes(world, id, "services", seen.services, std::move(services));
         std::erase_if(seen.services, [](const auto& entry) { return entry.second.empty(); });
     }
-    const std::size_t waiting = host.router->forwarder().waiting();
+    const std::size_t waiting = host.router->forwarding().waiting();
     if (waiting != std::exchange(seen.waiting, waiting)) {
         say(world, "envelopes", name(world, id),
             waiting == 1 ? "1 envelope waits" : std::to_string(waiting) + " envelopes wait");

@@ -324,8 +324,8 @@ Stage::Done Stage::counters(Words& words) {
     if (!host || !world().host(*host).router) {
         return host ? usage("it doesn't run") : host.error();
     }
-    const router::Forwarder& forwarder = world().host(*host).router->forwarder();
-    const router::Counters& counters = forwarder.counters();
+    const router::Forwarding& forwarding = world().host(*host).router->forwarding();
+    const router::Counters& counters = forwarding.counters();
     std::string line = "received " + std::to_string(counters.received) + ", originated " +
                        std::to_string(counters.originated) +
                        (counters.returned > 0 ? ", returned " + std::to_string(counters.returned)
@@ -338,7 +338,7 @@ Stage::Done Stage::counters(Words& words) {
                     std::to_string(counters.refused[i]);
         }
     }
-    print(line + ", waiting " + std::to_string(forwarder.waiting()));
+    print(line + ", waiting " + std::to_string(forwarding.waiting()));
     return {};
 }
 

@@ -31,7 +31,7 @@ TEST_SUITE("sim.regressions.forwarding") {
         REQUIRE(mesh.way(0, "m2").awaited);
         const std::uint64_t event = sender.send_to(mesh.world, "news@*");
         mesh.pass(2 * local_latency);
-        REQUIRE(mesh.at(0).forwarder().waiting() == 1);
+        REQUIRE(mesh.at(0).forwarding().waiting() == 1);
 
         mesh.pass(seconds(1));
         CHECK(mesh.sent(event).served_at == std::set<HostId>{1, 2});

@@ -53,7 +53,7 @@ TEST_SUITE("sim.regressions.protected") {
                 TwoProviders mesh(takes_shortcuts);
                 const std::vector<std::uint64_t> requests = mesh.send_to_leaving("db", padding);
                 mesh.pass(seconds(2));
-                CHECK(mesh.at(0).forwarder().counters().returned > 0);
+                CHECK(mesh.at(0).forwarding().counters().returned > 0);
                 for (const std::uint64_t request : requests) {
                     CHECK(mesh.sent(request).served_at == std::set<HostId>{3});
                     CHECK(mesh.sent(request).unmarked == 1);

@@ -55,15 +55,15 @@ struct Desk {
     RouteTable table{"a"};
     Availability availability{options, table};
     Paths paths{neighbours, table, gossip};
-    Forwarder forwarder{options, connections,  neighbours,  table, paths,
-                        calls,   availability, attachments, {}};
-    Calls calls{options, connections, forwarder.destinations(), forwarder.counters(), forwarder};
+    Forwarding forwarding{options, connections,  neighbours,  table, paths,
+                          calls,   availability, attachments, {}};
+    Calls calls{options, connections, forwarding.destinations(), forwarding.counters(), forwarding.outlet()};
     History history{100, first};
     Traffic traffic;
     EventFeed feed;
     jetway::services::LocalServices local_services;
-    Farm farm{{options, connections, forwarder.destinations(), availability, local_services,
-               forwarder.counters(), calls, forwarder, feed.reports()},
+    Farm farm{{options, connections, forwarding.destinations(), availability, local_services,
+               forwarding.counters(), calls, forwarding.outlet(), feed.reports()},
               first};
     Revocations revocations;
     Services services;
@@ -78,7 +78,7 @@ struct Desk {
                        registrations,
                        drains,
                        paths,
-                       forwarder,
+                       forwarding,
                        calls,
                        farm,
                        history,
@@ -88,7 +88,7 @@ struct Desk {
                        services,
                        [] { return ProcessFigures{}; },
                        first},
-                      forwarder};
+                      forwarding};
 };
 
 }  // namespace

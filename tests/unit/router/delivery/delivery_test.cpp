@@ -35,7 +35,8 @@ struct LastRouter {
     RouteTable table{"a"};
     Connection& client = *connections.open(options.terminal, "new", terminal::Type::local,
                                            {.peer_address = "peer"}, now);
-    Inflows inflows{options, connections, table,
+    Availability availability{options, table};
+    Inflows inflows{options, connections, table, availability,
                     [](const Inflow&, const envelope::Receipt&, base::Instant) {}};
 };
 

@@ -2,7 +2,7 @@
 #include <nlohmann/json.hpp>
 
 #include "router/events/event_log.h"
-#include "router/forwarding/refusal_log.h"
+#include "router/refusals/refusal_log.h"
 #include "tests/unit/router/asking.h"
 
 namespace jetway::router::testing {

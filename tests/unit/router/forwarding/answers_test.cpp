@@ -1,5 +1,5 @@
 // Answers can't be taken for requests, and two services that answer each other's answers are found.
-#include "router/forwarding/answer_watch.h"
+#include "router/guards/answer_watch.h"
 #include "tests/unit/router/mesh.h"
 
 namespace jetway::router::testing {
@@ -31,7 +31,7 @@ TEST_SUITE("router.answers") {
         CHECK(refused(mesh, Refusal::no_route) == 0);
         mesh.add("b", {"a"});
         mesh.wait(seconds(1));
-        CHECK(mesh["b"].forwarder().counters().by_loopback == 1);
+        CHECK(mesh["b"].forwarding().counters().by_loopback == 1);
         CHECK(refused(mesh, Refusal::no_route) == 1);
     }
 
@@ -100,7 +100,7 @@ TEST_SUITE("router.answers") {
         mesh.run();
         b.send(fields("gpu@a", "x@b", "router@a"), 0, 9, "a");
         CHECK(gpu.envelopes().empty());
-        CHECK(mesh["a"].forwarder().counters().refused[static_cast<std::size_t>(
+        CHECK(mesh["a"].forwarding().counters().refused[static_cast<std::size_t>(
                   Refusal::bad_envelope)] == 1);
         b.send(fields("gpu@a", "router@a"), 0, 9, "a");
         CHECK(in_reply_to_of(gpu.only()) == zero);

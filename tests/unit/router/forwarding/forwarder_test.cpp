@@ -153,7 +153,7 @@ TEST_SUITE("router.forwarder") {
             }
         }
         CHECK(asker.envelopes().empty());
-        const Counters& counters = mesh["a"].forwarder().counters();
+        const Counters& counters = mesh["a"].forwarding().counters();
         CHECK(counters.originated == 0);
         CHECK(counters.delivered == 10);
     }

@@ -117,7 +117,7 @@ TEST_SUITE("router.sessions") {
         CHECK(mesh["a"].neighbours().size() == 0);
         CHECK(mesh["b"].neighbours().size() == 0);
         CHECK(asker.error() == "link-lost");
-        CHECK(mesh["a"].forwarder().counters().returned == 1);
+        CHECK(mesh["a"].forwarding().counters().returned == 1);
         mesh.mend("a", "b");
         mesh.wait(seconds(6));
         CHECK(link(mesh, "a", "b").session.sent() == 0);  // a new session

@@ -79,7 +79,7 @@ public:
                                       : std::vector<services::Instance>());
         }
         fresh.finish();
-        return {text_of(router_.forwarder().table()), text_of(fresh)};
+        return {text_of(router_.forwarding().table()), text_of(fresh)};
     }
 
 private:
@@ -260,10 +260,10 @@ public:
 
     // How many services the router computes when the next envelope comes.
     std::uint64_t computed() {
-        const std::uint64_t before = router.forwarder().table().computed();
+        const std::uint64_t before = router.forwarding().table().computed();
         client->send("nobody");
         mesh.run();
-        return router.forwarder().table().computed() - before;
+        return router.forwarding().table().computed() - before;
     }
 
     Mesh mesh;
@@ -303,7 +303,7 @@ TEST_SUITE("router.route_table") {
         many.neighbour.hang_up();
         many.mesh.wait(seconds(60));
         CHECK(many.computed() >= 10'000);
-        CHECK(many.router.forwarder().table().service_count() == 1);
+        CHECK(many.router.forwarding().table().service_count() == 1);
     }
 
     TEST_CASE("of two catalogs, the entries of each service that differs are found") {

@@ -5,8 +5,8 @@
 namespace jetway::sim {
 
 TEST_SUITE("sim.without_mark") {
-    TEST_CASE("the simulator finds a copy that lacks its mark") {
-        CHECK(testing::first_violation(300, "not marked") != "");
+    TEST_CASE("the simulator finds a copy that counts as never sent") {
+        CHECK(testing::first_violation(300, "runs twice") != "");
     }
 }
 

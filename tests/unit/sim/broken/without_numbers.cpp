@@ -4,7 +4,7 @@ namespace jetway::sim {
 
 TEST_SUITE("sim.broken_delivery") {
     TEST_CASE("if the last router delivers a number again, a message runs twice") {
-        CHECK(testing::finds_in_delivery("ran twice without the duplicate mark"));
+        CHECK(testing::finds_in_delivery("runs twice"));
     }
 }
 

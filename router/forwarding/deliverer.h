@@ -1,0 +1,47 @@
+// Deliverer: admits an envelope at its last router, and gives it to an instance, a client, or the router
+// itself. It chooses among this machine's instances, and never another machine.
+#pragma once
+
+#include "router/forwarding/parts.h"
+
+namespace jetway::router {
+
+class OlderCallers;
+
+class Deliverer {
+public:
+    Deliverer(ForwardingParts& parts, OlderCallers& older_callers)
+        : of_(parts), older_callers_(older_callers) {}
+
+    // For an envelope from another router, whose pin is this machine.
+    void receive(Transit& transit, base::Instant now);
+    // Carries out any decision but one that leads to other machines.
+    void carry_out(Transit& transit, const Destination& to, const Decision& decision,
+                   base::Instant now);
+    void copy_to_instances(Transit& transit, const Destination& to, const Decision& decision,
+                           base::Instant now);
+    // For a copy of `service@**` that has waited for its listener.
+    void copy_to_returning(Transit& copy, base::Instant now);
+
+private:
+    void from_flow(Transit& transit, const envelope::TaggedBody& tagged, base::Instant now);
+    void deliver_tagged(Transit& transit, base::Instant now);
+    void deliver_here(Transit& transit, base::Instant now);
+    bool drop_for_stalled(const Transit& transit, Connection& to, const ServiceEntry& service,
+                          base::Instant now);
+    void deliver(Transit& transit, Connection& to, const ServiceEntry* service, base::ByteView body,
+                 base::Instant now);
+    bool open_local_flow(Transit& transit, Outflow*& flow, base::Instant now);
+    std::uint8_t note_in_flow(Transit& transit, Outflow* local, Connection& to,
+                              const ServiceEntry& service, base::Instant now);
+    void deliver_to_handler(Transit& transit, Connection& to, const ServiceEntry& service,
+                            base::Instant now);
+    void conclude_own(Transit& transit, std::string_view taker,
+                      const std::optional<OwnServices::NotTaken>& refused, base::Instant now);
+    void count_delivered(Transit& transit, std::string_view to, base::Instant now);
+
+    ForwardingParts& of_;
+    OlderCallers& older_callers_;
+};
+
+}  // namespace jetway::router

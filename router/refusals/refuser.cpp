@@ -1,0 +1,275 @@
+#include "router/refusals/refuser.h"
+
+#include <algorithm>
+#include <array>
+
+#include "base/utf8.h"
+#include "envelope/address.h"
+#include "envelope/packer.h"
+#include "router/calls/envelope_spans.h"
+
+namespace jetway::router {
+
+namespace flag = envelope::flag;
+
+namespace {
+
+// True for the codes that must become `link-lost` if the envelope may have arrived.
+bool says_not_arrived(std::string_view code) {
+    using enum Refusal;
+    return std::ranges::count(std::array{no_route, no_instance, overloaded, hop_limit, too_large},
+                              code, refusal_code) != 0;
+}
+
+bool ignores_reply_to(Refusal refusal) {
+    return refusal == Refusal::bad_envelope || refusal == Refusal::forbidden_source ||
+           refusal == Refusal::forbidden;
+}
+
+bool goes_to_sender(const envelope::EnvelopeView& view, Refusal refusal) {
+    return ignores_reply_to(refusal) || Refuser::receiver_of_errors(view) == view.source;
+}
+
+bool takes_errors(std::string_view text) {
+    const envelope::Address address = envelope::split_address(text);
+    return !text.empty() && !address.everywhere() && address.service != "router" &&
+           address.service != "echo";
+}
+
+}  // namespace
+
+// True if the sender of the envelope may cause one more error envelope or trace report.
+bool Refuser::may_answer(const Transit& transit, base::Instant now) {
+    const bool may = record_.may_answer(connections_.find(transit.from), options_.errors, now);
+    counters_.errors_suppressed += may ? 0 : 1;
+    return may;
+}
+
+// Returns where the error goes, or nothing if there is to be none.
+std::string_view Refuser::error_address(const Transit& transit, Refusal refusal, Ground ground,
+                                        base::Instant now) {
+    const envelope::EnvelopeView& view = transit.view;
+    const Connection* from = connections_.find(transit.from);
+    // If the envelope is malformed or forbidden, its `replyTo` is ignored, and the error goes to
+    // the connection that sent it.
+    const bool to_sender = ignores_reply_to(refusal);
+    if (to_sender && transit.origin == Origin::router && ground != Ground::access_rule) {
+        return {};
+    }
+    std::string_view to = receiver_of_errors(view);
+    if (ground == Ground::access_rule && (from == nullptr || from->terminal.is_router())) {
+        to = view.source;
+    } else if (to_sender && from != nullptr) {
+        to = from->address;
+    }
+    // A pool's whole backlog can fail at once, and each job needs its outcome.
+    const bool was_in_pool = transit.job.role == JobRole::owned && transit.arrived != now;
+    if (!view.error.empty() || !takes_errors(to) || !access_.may_answer(transit, to) ||
+        !(was_in_pool || may_answer(transit, now))) {
+        return {};
+    }
+    return to;
+}
+
+void Refuser::admit_copy(envelope::ErrorFields& error) {
+    error.is_not_run = false;
+    if (!error.has_begun && error.code != "link-lost" && error.code != "timeout") {
+        error.has_begun = !says_not_arrived(error.code);
+        error.code = error.has_begun ? error.code : "link-lost";
+        error.message += "; an earlier attempt may have arrived";
+    }
+}
+
+void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, base::Reason why,
+                     std::string_view at, base::Instant now) {
+    transit.parse();
+    const bool is_job = transit.is_job();
+    if (is_job && calls_.farm().absorbs(transit, refusal, why.text, now)) {
+        return drop(refusal);
+    }
+    // If the envelope was taken back from a dead link, it may have arrived. So don't tell the
+    // sender that it hasn't.
+    if (transit.is_possible_duplicate() && transit.delivery.reruns == 0 &&
+        says_not_arrived(refusal_code(refusal))) {
+        why =
+            refusal == Refusal::hop_limit
+                ? "the link it was sent on died, and within the hop limit no other way leads "
+                  "there; it may have arrived"
+                : "the link it was sent on died, and no other way leads there; it may have arrived";
+        refusal = Refusal::link_lost;
+    }
+    ++counters_.refused[static_cast<std::size_t>(refusal)];
+    const bool is_in_flow = delivery_.absorbs(transit, refusal, why.text, now);
+    Connection* from = connections_.find(transit.from);
+    if (from != nullptr) {
+        ++from->terminal.counters().refused;
+    }
+    const envelope::EnvelopeView& view = transit.view;
+    record_.count(view.destination, refusal);
+    if (const envelope::Address sender = envelope::split_address(view.source);
+        sender.machine == options_.machine && sender.service != "router" &&
+        sender.service != "echo" && view.error.empty() && !transit.dry() && !is_in_flow &&
+        (view.timeout_at == 0 || view.answer_to() != view.source)) {
+        ++counters_.dropped_own;
+    }
+    if (!transit.span.empty()) {
+        calls_.tracer().end(span_of(transit, "refuse").fail(refusal_code(refusal), why.text), now);
+    }
+    if (!transit.dry()) {  // a refused `ping` or `trace` isn't worth a log entry
+        calls_.on_refused(view, refusal);
+        record_.log().note(refusal, view.destination, view.source,
+                           from != nullptr ? std::string_view(from->terminal.name()) : "", why,
+                           now);
+    }
+    if (ground == Ground::access_rule && transit.trust == Trust::link && !view.error.empty() &&
+        view.destination.starts_with("router@") && may_answer(transit, now)) {
+        calls_.farm().on_forbidden_notice(view, now);
+    }
+    if (is_in_flow) {
+        return;
+    }
+    envelope::ErrorFields error{
+        .code = std::string(refusal_code(refusal)),
+        .message = refusal == Refusal::no_route || refusal == Refusal::link_lost
+                       ? machines_.explain_address(why.text, view.destination, now)
+                       : why.text,
+        .at = std::string(at),
+        .destination = std::string(base::utf8_prefix(view.destination, envelope::max_address)),
+        .cause = std::string(why.cause)};
+    error.is_not_run = transit.is_unseen() && error.code != "link-lost";
+    if (transit.is_possible_duplicate()) {
+        admit_copy(error);
+    }
+    if (!is_job && (refusal == Refusal::no_route || refusal == Refusal::no_instance)) {
+        delivery_.suggest_wait(transit, error);
+    }
+    const bool is_of_flow = transit.delivery.report_to.is_set() || transit.delivery.was_released;
+    const RefusalListener::Told told = is_of_flow && !is_job
+                                           ? delivery_.on_refused(transit, refusal, error, now)
+                                           : RefusalListener::Told::nobody;
+    if (told == RefusalListener::Told::everybody ||
+        (told == RefusalListener::Told::sender && goes_to_sender(view, refusal))) {
+        return;
+    }
+    const std::string_view to = error_address(transit, refusal, ground, now);
+    if (transit.trust == Trust::tunnel && !to.empty()) {
+        access_.own_callers().add(to);
+    }
+    const bool is_farms = is_job && calls_.farm().take_error(transit, to, error, now);
+    if (is_job && is_of_flow) {
+        delivery_.on_refused(transit, refusal, error, now);
+    }
+    if (!is_farms && !to.empty()) {
+        send_error(transit, to, error, !is_job && told == RefusalListener::Told::nobody, now);
+    }
+}
+
+void Refuser::send_error(const Transit& message, envelope::ErrorFields error, bool is_sender_told,
+                         base::Instant now) {
+    const Refusal refusal = refusal_of(error.code);
+    if (is_sender_told && goes_to_sender(message.view, refusal)) {
+        return;
+    }
+    const std::string_view to = error_address(
+        message, refusal, refusal == Refusal::forbidden ? Ground::access_rule : Ground::other, now);
+    error.destination = base::utf8_prefix(message.view.destination, envelope::max_address);
+    if (!to.empty()) {
+        send_error(message, to, error, !is_sender_told, now);
+    }
+}
+
+void Refuser::send_error(const Transit& transit, std::string_view to,
+                         const envelope::ErrorFields& error, bool may_tell_sender,
+                         base::Instant now) {
+    const envelope::EnvelopeView& view = transit.view;
+    if (may_tell_sender && to == view.reply_to && to != view.source && !is_reachable_(to, now)) {
+        tell_sender(transit, error, now);
+    }
+    outlet_.originate({.source = {},
+                       .destination = to,
+                       .reply_to = {},
+                       .id = {},
+                       .in_reply_to = transit.parsed ? view.id : envelope::find_id(transit.body),
+                       .headers = {},
+                       .error = &error,
+                       .data = {}},
+                      0, now, false);
+}
+
+// Without `inReplyTo`, the libraries give the error to `on_error`.
+void Refuser::tell_sender(const Transit& hairpin, const envelope::ErrorFields& error,
+                          base::Instant now) {
+    const std::string_view sender = hairpin.view.source;
+    if (!takes_errors(sender) || !access_.may_answer(hairpin, sender) ||
+        !may_answer(hairpin, now)) {
+        return;
+    }
+    if (hairpin.trust == Trust::tunnel) {
+        access_.own_callers().add(sender);
+    }
+    envelope::EnvelopeFields fields;
+    fields.destination = sender;
+    fields.error = &error;
+    outlet_.originate(fields, 0, now, false);
+}
+
+void Refuser::refuse_to(Connection& connection, Refusal refusal, std::string_view message,
+                        base::Instant now, std::string_view service) {
+    Transit transit;
+    transit.from = connection.terminal.id();
+    if (!may_answer(transit, now)) {
+        return;
+    }
+    const envelope::ErrorFields error{.code = std::string(refusal_code(refusal)),
+                                      .message = std::string(message),
+                                      .at = options_.machine,
+                                      .destination = std::string(service)};
+    outlet_.originate({.source = {},
+                       .destination = connection.address,
+                       .reply_to = {},
+                       .id = {},
+                       .in_reply_to = {},
+                       .headers = {},
+                       .error = &error,
+                       .data = {}},
+                      0, now, false);
+}
+
+void Refuser::report_trace(const Transit& transit, std::string_view to, std::string_view reason,
+                           base::Instant now) {
+    Transit copy = transit;
+    if (copy.parse() != nullptr) {
+        return;  // the router that reads the envelope will refuse it
+    }
+    const envelope::EnvelopeView& view = copy.view;
+    if (view.reply_to.empty() || !access_.may_answer(copy, view.reply_to) ||
+        !may_answer(transit, now)) {
+        return;
+    }
+    const Connection* from = connections_.find(transit.from);
+    if (transit.trust == Trust::tunnel) {
+        access_.own_callers().add(view.reply_to);
+    }
+    const base::Instant until = clock_ ? clock_() : now;
+    base::Bytes data;
+    envelope::Packer packer(data);
+    packer.map(6).text("machineId").text(options_.machine);
+    packer.text("from").text(from != nullptr ? std::string_view(from->terminal.name()) : "router");
+    packer.text("to").text(to);
+    packer.text("hopsLeft").number(transit.hops);
+    packer.text("reason").text(reason);
+    packer.text("microseconds")
+        .number(static_cast<std::uint64_t>(
+            std::max<std::int64_t>(0, base::to_microseconds(until - transit.arrived))));
+    outlet_.originate({.source = {},
+                       .destination = view.reply_to,
+                       .reply_to = {},
+                       .id = {},
+                       .in_reply_to = view.answer_id(),
+                       .headers = {},
+                       .error = nullptr,
+                       .data = data},
+                      0, now, false);
+}
+
+}  // namespace jetway::router
