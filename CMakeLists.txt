@@ -146,6 +146,7 @@ if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug" AND NOT JETWAY_SANITIZE)
     envelope/address.cpp envelope/cursor.cpp envelope/envelope.cpp envelope/frame.cpp
     terminal/output_queue.cpp terminal/session.cpp terminal/terminal.cpp
     router/decision/decision.cpp router/backpressure/backpressure.cpp router/forwarding/forwarder.cpp
+    router/forwarding/binder.cpp router/forwarding/deliverer.cpp
     router/transit/transmitter.cpp router/links/peering.cpp router/table/route_table.cpp router/router.cpp
     router/calls/calls.cpp router/calls/in_flight.cpp router/table/service_balance.cpp
     runtime/io/sockets/socket_stream.cpp runtime/io/tls/tls_stream.cpp runtime/daemon/carriers.cpp

@@ -107,7 +107,8 @@ const std::vector<KeyTable>& tables() {
           {"lost_after", "duration, 1s to 24h", "`gossip.dead_after`",
            "How long a pool's worker may be unreachable before its jobs count as lost."},
           {"reruns", "0 to 100", "`0`",
-           "How often a pool's job goes to another worker, if its own has died or is lost."},
+           "How often a call that may have run [goes to another instance](correctness.md#reruns), "
+           "if its own has died or is lost."},
           {"run_timeout", "duration, 1s to 24h", "none",
            "How long each attempt at a pool's job may run."},
           {"job_memory", "size, at least 1MB", "128 × `limits.queue`",

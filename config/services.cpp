@@ -76,7 +76,7 @@ constexpr std::array<PolicyOption, 14> policy_options{{
     {"outage_timeout", YamlNode::Kind::scalar, "a duration such as `15m`"},
     {"wait", YamlNode::Kind::scalar, "a duration such as `10m`"},
     {"lost_after", YamlNode::Kind::scalar, "a duration such as `2m`", true},
-    {"reruns", YamlNode::Kind::scalar, "a number such as `2`", true},
+    {"reruns", YamlNode::Kind::scalar, "a number such as `2`"},
     {"run_timeout", YamlNode::Kind::scalar, "a duration such as `10m`", true},
     {"job_memory", YamlNode::Kind::scalar, "a size such as `4GiB`", true},
     {"spread", YamlNode::Kind::scalar, "`remote`, `all` or `nearest`", true},

@@ -79,14 +79,14 @@ void append_error(base::Bytes& to, const ErrorFields& error);
 
 // The fields of a new envelope. Empty ones are left out. Each ByteView is one raw msgpack value.
 struct EnvelopeFields {
-    std::string_view source;
-    std::string_view destination;
-    std::string_view reply_to;
-    base::ByteView id;
-    base::ByteView in_reply_to;
-    base::ByteView headers;
+    std::string_view source{};
+    std::string_view destination{};
+    std::string_view reply_to{};
+    base::ByteView id{};
+    base::ByteView in_reply_to{};
+    base::ByteView headers{};
     const ErrorFields* error = nullptr;
-    base::ByteView data;
+    base::ByteView data{};
     std::uint32_t timeout_ms = 0;
     std::string_view stream{};
 };

@@ -14,7 +14,7 @@ void GracefulRestart::begin_stop(base::Instant now) {
     was_drained_ = of_.services.drains().all() != nullptr && !of_.services.drains().is_ending();
     of_.connections.for_each([&](const Connection& connection) {
         if (!connection.terminal.is_router() && connection.terminal.up()) {
-            of_.forwarding.backpressure().hold_all(connection.terminal.id(), now);
+            of_.forwarding.backpressure.hold_all(connection.terminal.id(), now);
         }
     });
 }
@@ -60,7 +60,7 @@ bool GracefulRestart::hand_over_clients(base::Instant now) {
     of_.farm.pools().turn(now);
     const bool has_more = hand_back(now);
     keep_left_behind(now);
-    return !has_more && of_.forwarding.discards().next_deadline() == base::never;
+    return !has_more && of_.forwarding.discards.next_deadline() == base::never;
 }
 
 // A client that has not read its messages by now will hardly do so in time, and errors still have a
@@ -82,7 +82,7 @@ void GracefulRestart::discard_unread(Connection& client, base::Instant now) {
         }
     });
     for (const auto& [addresses, count] : counts) {
-        of_.forwarding.discards().report(
+        of_.forwarding.discards.report(
             {.service = addresses.first,
              .source = addresses.second,
              .answer_to = {},
@@ -198,10 +198,10 @@ Handover GracefulRestart::take_handover(base::Instant now) {
                       .jobs = of_.farm.pools().running().take_all(),
                       .envelopes = std::move(left_behind_),
                       .awaited_pools = of_.services.awaited(),
-                      .protected_calls = of_.forwarding.protected_calls().store(),
+                      .protected_calls = of_.forwarding.access.calls().store(),
                       .kept_jobs = of_.farm.jobs().store(),
-                      .awaited_answers = of_.forwarding.confinement().store(),
-                      .delivery = of_.forwarding.delivery().store(now),
+                      .awaited_answers = of_.forwarding.confinement.store(),
+                      .delivery = of_.forwarding.delivery.store(now),
                       .forgotten = of_.table.forgotten()};
     of_.connections.for_each([&](const Connection& client) {
         if (!client.is_handed_over || !client.terminal.up()) {
@@ -248,7 +248,7 @@ void GracefulRestart::take_over(Handover handover, base::Duration age, base::Ins
     if (age < job_watch_time) {
         of_.gossip.set_continues(handover.incarnation, now);
     }
-    of_.forwarding.delivery().restore(std::move(handover.delivery), handover.incarnation, age, now);
+    of_.forwarding.delivery.restore(std::move(handover.delivery), handover.incarnation, age, now);
     for (LeftEnvelope& envelope : handover.envelopes) {
         if (age >= ClientSessions::lifetime) {  // another program may get the number of its sender
             envelope.delivery.report_to = {};
@@ -256,15 +256,16 @@ void GracefulRestart::take_over(Handover handover, base::Duration age, base::Ins
         const base::Duration watch_time =
             envelope.job != 0 ? job_watch_time : Availability::restart_timeout;
         if (age < (envelope.is_watched ? watch_time : std::chrono::hours(1))) {
-            of_.forwarding.restore(envelope, now);
+            ++of_.forwarding.counters.originated;
+            of_.forwarding.route_wait.restore(envelope, now);
         }
     }
     if (age >= ClientSessions::lifetime) {
         return;
     }
     sessions_.restore(handover.clients, now + ClientSessions::lifetime - age);
-    of_.forwarding.protected_calls().restore(handover.protected_calls);
-    of_.forwarding.confinement().restore(std::move(handover.awaited_answers));
+    of_.forwarding.access.calls().restore(handover.protected_calls);
+    of_.forwarding.confinement.restore(std::move(handover.awaited_answers));
     if (age >= Availability::restart_timeout) {  // clients have given up their calls
         return;
     }

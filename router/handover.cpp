@@ -65,20 +65,21 @@ namespace jetway::router {
 // The names of these members are the keys of the format. The keys of protected calls are part of it,
 // too: raise `format` when RequestKey::hash() or ProtectedCalls::shard_of() changes.
 constexpr int format = 1;
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ClientSession, session, owner, number, received, attached,
-                                   services, protected_callers, has_called_protected, has_jobs)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(PoolJob, source, answer_to, id, service, machine, far_end,
-                                   incarnation, is_protected, expires, began, version, client, pid,
-                                   has_session, is_watched)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(LeftEnvelope, body, flags, is_protected, is_watched)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ProtectedCalls::Call, named, target, has_many_answers, is_traced)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ProtectedCalls::Stored, shard, key, call)
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Handover, machine, incarnation, made_at, made_unix_ms, clients,
-                                   jobs, envelopes, awaited_pools, protected_calls)
 
-// The hand-over of 0.2.0 lacks these. A missing key gets its default, so more can be added.
+// A missing key gets its default, so more can be added.
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(ReportTo, party, number, kind)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(DeliveryMark, order, report_to, reruns)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(ClientSession, session, owner, number, received,
+                                                attached, services, protected_callers,
+                                                has_called_protected, has_jobs, earlier)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(PoolJob, source, answer_to, id, service, machine,
+                                                far_end, incarnation, is_protected, expires, began,
+                                                version, client, pid, has_session, is_watched,
+                                                attempt, job_id, renewed_after)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(LeftEnvelope, body, flags, is_protected, is_watched,
+                                                job, delivery)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(JobTicket, job, attempt, number, owner_incarnation,
                                                 worker_incarnation, loss_timeout_ms, has_reruns,
                                                 has_known_receiver, has_several_receivers, receiver,
@@ -148,29 +149,18 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Inflow, id, source, destination,
                                                 is_contested)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(StoredDelivery, lanes, inflows, reports, order,
                                                 forgotten)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Handover, machine, incarnation, made_at,
+                                                made_unix_ms, clients, jobs, envelopes,
+                                                awaited_pools, protected_calls, kept_jobs,
+                                                awaited_answers, delivery, forgotten, topics)
 
 std::string write_handover(const Handover& handover) {
     nlohmann::json all = handover;
     all["format"] = format;
     all[base::written_by_key] = JETWAY_VERSION;
-    all["kept_jobs"] = handover.kept_jobs;
-    all["awaited_answers"] = handover.awaited_answers;
     for (std::size_t i = 0; i < handover.jobs.size(); ++i) {
-        all["jobs"][i]["attempt"] = handover.jobs[i].attempt;
         all["jobs"][i]["is_orphan"] = handover.jobs[i].is_unclaimed;
-        all["jobs"][i]["job_id"] = handover.jobs[i].job_id;
-        all["jobs"][i]["renewed_after"] = handover.jobs[i].renewed_after;
     }
-    for (std::size_t i = 0; i < handover.envelopes.size(); ++i) {
-        all["envelopes"][i]["job"] = handover.envelopes[i].job;
-        all["envelopes"][i]["delivery"] = handover.envelopes[i].delivery;
-    }
-    for (std::size_t i = 0; i < handover.clients.size(); ++i) {
-        all["clients"][i]["earlier"] = handover.clients[i].earlier;
-    }
-    all["delivery"] = handover.delivery;
-    all["forgotten"] = handover.forgotten;
-    all["topics"] = handover.topics;
     std::string bytes;
     nlohmann::json::to_msgpack(all, bytes);
     return bytes;
@@ -183,27 +173,9 @@ std::optional<Handover> read_handover(const std::string& bytes) {
             return std::nullopt;
         }
         auto handover = all.get<Handover>();
-        handover.kept_jobs = all.value("kept_jobs", KeptJobs());
-        handover.awaited_answers = all.value("awaited_answers", Confinement::Awaited());
         for (std::size_t i = 0; i < handover.jobs.size(); ++i) {
-            handover.jobs[i].attempt = all.at("jobs").at(i).value("attempt", JobId{0});
             handover.jobs[i].is_unclaimed = all.at("jobs").at(i).value("is_orphan", false);
-            handover.jobs[i].job_id = all.at("jobs").at(i).value("job_id", JobId{0});
-            handover.jobs[i].renewed_after =
-                all.at("jobs").at(i).value("renewed_after", base::Duration{});
         }
-        for (std::size_t i = 0; i < handover.envelopes.size(); ++i) {
-            handover.envelopes[i].job = all.at("envelopes").at(i).value("job", JobId{0});
-            handover.envelopes[i].delivery =
-                all.at("envelopes").at(i).value("delivery", DeliveryMark());
-        }
-        for (std::size_t i = 0; i < handover.clients.size(); ++i) {
-            handover.clients[i].earlier =
-                all.at("clients").at(i).value("earlier", std::uint64_t{0});
-        }
-        handover.delivery = all.value("delivery", StoredDelivery());
-        handover.forgotten = all.value("forgotten", handover.forgotten);
-        handover.topics = all.value("topics", topics::Handover());
         return handover;
     } catch (const nlohmann::json::exception&) {
         return std::nullopt;

@@ -67,8 +67,8 @@ Refused LocalClients::why_not_connect(const Arrival& who, std::string_view desti
         why = why_not_reach(of_.options, {.address = envelope::split_address(address)}, {});
     }
     if (why) {
-        of_.forwarding.refusal_log().note(Refusal::forbidden, destination, owner_of(who), terminal,
-                                          *why, now);
+        of_.forwarding.refuser.record().log().note(Refusal::forbidden, destination, owner_of(who),
+                                                   terminal, *why, now);
     }
     return why;
 }
@@ -170,7 +170,7 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
     ours.flows = connection.forwarding.flows.is_on = has_flows && ours.backlog;
     if (ours.flows) {
         by_session_[{connection.session, connection.owner}] = connection.terminal.id();
-        const bool goes_on = of_.forwarding.delivery().on_connected(connection) && before;
+        const bool goes_on = of_.forwarding.delivery.on_connected(connection) && before;
         ours.earlier = connection.forwarding.flows.earlier =
             goes_on ? before->earlier + before->received : 0;
     }
@@ -182,7 +182,7 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
     connection.terminal.say_hello(ours, of_.now);
     of_.connections.list_for_write(connection);
     if (of_.restart.is_stopping()) {
-        of_.forwarding.backpressure().hold_all(connection.terminal.id(), of_.now);
+        of_.forwarding.backpressure.hold_all(connection.terminal.id(), of_.now);
     }
     of_.services.attach(connection.terminal.id(), hello.services, of_.now, connection.owner);
     of_.on_services_changed();
@@ -203,10 +203,10 @@ void LocalClients::end_namesake(const Connection& client) {
 }
 
 void LocalClients::on_ended(Connection& client) {
-    Delivery& delivery = of_.forwarding.delivery();
-    for (envelope::Discard& lost : of_.forwarding.backlogs().on_ended(client)) {
+    Delivery& delivery = of_.forwarding.delivery;
+    for (envelope::Discard& lost : of_.forwarding.backlogs.on_ended(client)) {
         if (delivery.inflows().receivers().open_at(client.client_number, lost.service) == 0) {
-            of_.forwarding.discards().report(std::move(lost), &client, of_.now);
+            of_.forwarding.discards.report(std::move(lost), &client, of_.now);
         }
     }
     if (!client.forwarding.flows.is_on) {
@@ -235,7 +235,7 @@ void LocalClients::on_progress(Connection& connection, base::ByteView body) {
     if (progress->is_closing) {
         of_.refresh_table();
     }
-    of_.forwarding.delivery().on_progress(connection, *progress, of_.now);
+    of_.forwarding.delivery.on_progress(connection, *progress, of_.now);
 }
 
 void LocalClients::continue_session(Connection& client, const ClientSession& session) {
@@ -294,14 +294,14 @@ void LocalClients::on_attach(Connection& connection, base::ByteView body) {
     base::Result<std::vector<envelope::ServiceEntry>> services =
         envelope::read_attach(body, most, !connection.session.empty());
     if (!services) {
-        of_.forwarding.refuser().refuse_to(connection, Refusal::forbidden, services.error().detail,
-                                           of_.now);
+        of_.forwarding.refuser.refuse_to(connection, Refusal::forbidden, services.error().detail,
+                                         of_.now);
         return;
     }
     const Attachments::Names& names = of_.services.attachments().names(connection.terminal.id());
     const std::string only = services->size() == 1 ? services->front().name : std::string();
     const auto refuse = [&](const std::string& why) {
-        of_.forwarding.refuser().refuse_to(connection, Refusal::forbidden, why, of_.now, only);
+        of_.forwarding.refuser.refuse_to(connection, Refusal::forbidden, why, of_.now, only);
     };
     std::set<std::string_view> added;
     for (const envelope::ServiceEntry& service : *services) {
@@ -319,8 +319,8 @@ void LocalClients::on_attach(Connection& connection, base::ByteView body) {
     } else {
         of_.services.attach(connection.terminal.id(), *services, of_.now, connection.owner);
         of_.on_services_changed();
-        of_.forwarding.backlogs().ask(connection,
-                                      of_.now);  // an earlier connection may have left one
+        of_.forwarding.backlogs.ask(connection,
+                                    of_.now);  // an earlier connection may have left one
     }
 }
 
@@ -341,7 +341,7 @@ void LocalClients::on_backlog(Connection& connection, base::ByteView body) {
         return !connection.forwarding.backlog.names.contains(one.name) &&
                is_foreign(connection, one.name);
     });
-    of_.forwarding.backlogs().on_report(connection, *report, of_.now);
+    of_.forwarding.backlogs.on_report(connection, *report, of_.now);
 }
 
 // The error has the client's text, so it goes only where the client itself may send.
@@ -358,9 +358,9 @@ void LocalClients::on_discard(Connection& connection, base::ByteView body) {
            !may_send(*connection.rules, discard->source, of_.options.machine))) ||
          discard->code == refusal_code(Refusal::forbidden))) {
         discard->notifies = false;  // libraries take `forbidden` for the refusal of an ATTACH
-        of_.forwarding.counters().errors_suppressed += discard->count;
+        of_.forwarding.counters.errors_suppressed += discard->count;
     }
-    of_.forwarding.discards().report(std::move(*discard), &connection, of_.now);
+    of_.forwarding.discards.report(std::move(*discard), &connection, of_.now);
 }
 
 void LocalClients::on_work(Connection& connection, base::ByteView body) {
@@ -394,8 +394,8 @@ void LocalClients::on_detach(Connection& connection, base::ByteView body) {
     const base::Result<std::vector<std::string>> names =
         envelope::read_detach(body, of_.options.terminal.services);
     if (!names) {
-        of_.forwarding.refuser().refuse_to(connection, Refusal::forbidden, names.error().detail,
-                                           of_.now);
+        of_.forwarding.refuser.refuse_to(connection, Refusal::forbidden, names.error().detail,
+                                         of_.now);
         return;
     }
     const services::Attachments::Names& attached =
@@ -424,12 +424,11 @@ void LocalClients::ask_for_work() {
 void LocalClients::on_drained(TerminalId client, const std::string& service) {
     Connection& connection = *of_.connections.find(client);
     connection.note_detached(service);
-    of_.forwarding.refuser().refuse_to(
-        connection, Refusal::forbidden,
-        "`" + service +
-            "` is drained, and detached here (jetway drain). `jetway "
-            "undrain` attaches it again, without another notice",
-        of_.now, service);
+    of_.forwarding.refuser.refuse_to(connection, Refusal::forbidden,
+                                     "`" + service +
+                                         "` is drained, and detached here (jetway drain). `jetway "
+                                         "undrain` attaches it again, without another notice",
+                                     of_.now, service);
 }
 
 services::LocalServices::Activity LocalClients::activity_of(TerminalId client) const {

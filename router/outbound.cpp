@@ -73,8 +73,8 @@ void add_outbound_jobs(Outbound& all, const Farm& farm) {
 }  // namespace
 
 Outbound Outbound::of(const Router& router, base::Instant opened_until) {
-    Outbound all{.has_envelopes = router.forwarding().backpressure().held().waiting() > 0 ||
-                                  router.forwarding().delivery().has_messages_under_way()};
+    Outbound all{.has_envelopes = router.forwarding().backpressure.held().waiting() > 0 ||
+                                  router.forwarding().delivery.has_messages_under_way()};
     add_outbound_streams(all, router.stream_ends(), opened_until);
     add_outbound_links(all, router);
     add_outbound_jobs(all, router.farm());
@@ -83,7 +83,7 @@ Outbound Outbound::of(const Router& router, base::Instant opened_until) {
 
 Dropped Dropped::of(const Router& router) {
     return {.stream_bytes = router.stream_ends().dropped_bytes(),
-            .messages = router.forwarding().counters().dropped_own};
+            .messages = router.forwarding().counters.dropped_own};
 }
 
 void Dropped::add(const Handover& left, bool has_successor) {

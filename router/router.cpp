@@ -55,16 +55,16 @@ Router::Router(Options options, base::Random random, base::Instant now,
                services_),
       table_(options_.machine),
       paths_(peering_.neighbours(), table_, gossip_, &tunnels_, &options_.hop_limit),
-      forwarding_(options_, connections_, peering_.neighbours(), table_, paths_, calls_,
-                  availability_, services_.attachments(),
+      forwarding_({options_, connections_, peering_.neighbours(), table_, paths_, calls_,
+                   availability_, services_.attachments()},
                   [this](const envelope::EnvelopeView& request, const Transit& transit) {
                       has_news_ = true;
                       return requests_.on_envelope(request, transit, now_);
                   }),
-      calls_(options_, connections_, forwarding_.destinations(), forwarding_.counters(),
-             forwarding_.outlet()),
-      farm_({options_, connections_, forwarding_.destinations(), availability_, services_,
-             forwarding_.counters(), calls_, forwarding_.outlet(), feed_.reports()},
+      calls_(options_, connections_, forwarding_.destinations, forwarding_.counters,
+             forwarding_.outlet),
+      farm_({options_, connections_, forwarding_.destinations, availability_, services_,
+             forwarding_.counters, calls_, forwarding_.outlet, feed_.reports()},
             now),
       clients_({options_, now_, connections_, services_, forwarding_, calls_, farm_, restart_,
                 revocations(), std::bind_front(&Router::close, this), [this] { refresh(); },
@@ -73,7 +73,7 @@ Router::Router(Options options, base::Random random, base::Instant now,
       stream_transport_(options_, gossip_, paths_, streams_, tunnels_, now_,
                         base::Random(base::Random(random).next())),
       topics_({options_, now_, connections_, gossip_, paths_, stream_transport_,
-               forwarding_.refusal_log()}),
+               forwarding_.refuser.record().log()}),
       stream_ends_({options_, now_, services_, streams_, forwarding_, calls_, stream_transport_,
                     limits_, feed_.reports(), availability_,
                     std::bind_front(&Topics::on_feed, &topics_)}),
@@ -117,8 +117,8 @@ Router::Router(Options options, base::Random random, base::Instant now,
                  &topics_},
                 forwarding_) {
     calls_.attach(farm_);
-    forwarding_.addresses().set_request_reader(traits_of_request);
-    forwarding_.delivery().start(options_.flow_secret ^ base::Random(random).next(), now);
+    forwarding_.addresses.set_request_reader(traits_of_request);
+    forwarding_.delivery.start(options_.flow_secret ^ base::Random(random).next(), now);
     calls_.tracer().seed(random);
     streams_.set_tracer(calls_.tracer());
     options_.access.roles = records_.roles().lookup();
@@ -214,7 +214,7 @@ void Router::on_bytes(TerminalId id, base::ByteView bytes,
     const std::uint64_t pongs = connection->terminal.counters().pongs;
     const bool was_silent = connection->terminal.silent();
     connection->terminal.on_bytes(bytes, owner, now, *this);
-    forwarding_.shortcut().end_run();
+    forwarding_.shortcut.end_run();
     if (connection->terminal.output().has_waiting()) {  // a PONG
         connections_.list_for_write(*connection);
     }
@@ -254,8 +254,8 @@ void Router::on_closed(TerminalId id, const std::string& why, base::Instant now)
         }
         on_ended(*connection);
         if (!connection->terminal.is_router()) {
-            forwarding_.counters().gone.received += connection->forwarding.envelopes_in;
-            forwarding_.counters().gone.delivered += connection->forwarding.envelopes_out;
+            forwarding_.counters.gone.received += connection->forwarding.envelopes_in;
+            forwarding_.counters.gone.delivered += connection->forwarding.envelopes_out;
         }
         traffic_.ended(*connection);
         connections_.erase(id);
@@ -281,7 +281,7 @@ void Router::on_ended(Connection& connection) {
     clients_.on_ended(connection);
     services_.detach_all(terminal.id());
     record_services();
-    forwarding_.backpressure().forget({.service = terminal.id(), .link = 0});
+    forwarding_.backpressure.forget({.service = terminal.id(), .link = 0});
     farm_.pools().on_client_ended(connection, now_);
     topics_.on_client_ended(terminal.id());
     if (connection.kind != LinkKind::ordinary) {
@@ -372,7 +372,7 @@ bool Router::defers_second_connections() const {
 
 void Router::on_link_resumed(const Neighbour& neighbour) {
     gossip_.on_link_resumed(neighbour.id, now_);
-    forwarding_.backpressure().on_link_resumed(neighbour, now_);
+    forwarding_.backpressure.on_link_resumed(neighbour, now_);
     records_.exchange().compare(neighbour);
 }
 
@@ -398,19 +398,19 @@ void Router::on_link_down(Neighbour neighbour, const std::string& code, bool by_
         refresh();
         forwarding_.on_table_changed(now_);
     }
-    forwarding_.forwarder().on_link_down(
+    forwarding_.forwarder.on_link_down(
         neighbour, [this] { refresh(); }, now_);
 }
 
 void Router::on_tunnel_down(Neighbour tunnel, const base::Error* failure) {
     stream_transport_.on_tunnel_down(tunnel.machine, failure);
-    forwarding_.forwarder().on_link_down(
+    forwarding_.forwarder.on_link_down(
         tunnel, [this] { refresh(); }, now_);
 }
 
 void Router::review_tunnels() {
     tunnels_.review(
-        table_, [this](Neighbour& tunnel) { forwarding_.forwarder().reroute(tunnel, now_); }, now_);
+        table_, [this](Neighbour& tunnel) { forwarding_.forwarder.reroute(tunnel, now_); }, now_);
 }
 
 // No router lowers the incarnation of its catalog.
@@ -451,7 +451,7 @@ bool Router::is_name_held(const envelope::Hello& hello) const {
     if (table_.behind(gossip_, services_) > 0) {
         refresh();
     }
-    if (connection.arrival.claims.limits || !forwarding_.shortcut().take(connection, frame, now_)) {
+    if (connection.arrival.claims.limits || !forwarding_.shortcut.take(connection, frame, now_)) {
         forwarding_.on_envelope(connection, frame, now_);
     }
     requests_.answer_waiting(now_);
@@ -471,16 +471,16 @@ void Router::on_frame(TerminalId from, const envelope::Frame& frame) {
 
 [[gnu::noinline]] void Router::on_other_frame(Connection& connection,
                                               const envelope::Frame& frame) {
-    forwarding_.shortcut().end_run();
+    forwarding_.shortcut.end_run();
     has_news_ = has_news_ || (frame.kind != Kind::ack && frame.kind != Kind::stream &&
                               frame.kind != Kind::progress);
     if (connection.arrival.claims.limits && connection.terminal.is_router()) {
         if (const Refused why = why_not_confined_frame(connection, frame)) {
             has_news_ = true;
             ++connection.terminal.counters().refused;
-            return forwarding_.refusal_log().note(Refusal::forbidden, "router",
-                                                  connection.terminal.peer_machine(),
-                                                  connection.terminal.name(), *why, now_);
+            return forwarding_.refuser.record().log().note(Refusal::forbidden, "router",
+                                                           connection.terminal.peer_machine(),
+                                                           connection.terminal.name(), *why, now_);
         }
     }
     switch (frame.kind) {
@@ -586,10 +586,10 @@ void Router::on_hold(Connection& connection, const envelope::Frame& frame) {
         ++connection.terminal.counters().skipped;
     } else if (frame.kind == Kind::hold) {
         refresh();
-        forwarding_.backpressure().held().on_hold(*neighbour, *destination, now_,
-                                                  envelope::read_allowance(frame.body));
+        forwarding_.backpressure.held().on_hold(*neighbour, *destination, now_,
+                                                envelope::read_allowance(frame.body));
     } else {
-        forwarding_.backpressure().held().on_resume(*neighbour, *destination, now_);
+        forwarding_.backpressure.held().on_resume(*neighbour, *destination, now_);
     }
 }
 
@@ -664,7 +664,7 @@ void Router::refresh() {
     has_new_domains_ = has_new_domains_ || domains != table_.domains_version();
     forwarding_.on_table_changed(now_);
     for (const LinkId link : peering_.suspects()) {
-        forwarding_.forwarder().reroute(*peering_.neighbours().find(link), now_);
+        forwarding_.forwarder.reroute(*peering_.neighbours().find(link), now_);
     }
     review_tunnels();
 }
@@ -707,7 +707,7 @@ void Router::on_deadline(base::Instant now) {
     gossip_.on_deadline(now);
     record({Event::deadline, {}, {}});
     if (forwarding_.waiting() > 0 || !farm_.pools().empty() ||
-        forwarding_.discards().next_deadline() <= now) {
+        forwarding_.discards.next_deadline() <= now) {
         refresh();
     }
     if (availability_.machines().next_sweep() <= now) {
@@ -743,7 +743,7 @@ void Router::excuse_silence() {
 }
 
 base::Instant Router::next_deadline() const {
-    if (forwarding_.has_pieces_due() ||
+    if (forwarding_.transmitter.has_pieces_due(neighbours()) ||
         (!streams_.queues().empty() && streams_.queues().has_due())) {
         return now_;
     }
@@ -758,7 +758,7 @@ base::Instant Router::next_deadline() const {
                      services_.next_probe(),
                      feed_.next_deadline(),
                      availability_.machines().next_sweep(),
-                     forwarding_.refusal_log().next_report(),
+                     forwarding_.refuser.record().log().next_report(),
                      requests_.next_deadline(),
                      tunnels_.next_deadline(),
                      tunnels_.next_review(),
@@ -774,7 +774,7 @@ base::Instant Router::next_deadline() const {
 // into events.
 void Router::collect_events() {
     feed_.report_changes(history_);
-    const Backpressure& backpressure = forwarding_.backpressure();
+    const Backpressure& backpressure = forwarding_.backpressure;
     if (feed_.wants_holds(!backpressure.empty() || backpressure.has_queue_holds(), now_)) {
         EventFeed::Held held = held_now(backpressure, connections_, peering_.neighbours(),
                                         services_.attachments(), options_);
@@ -784,12 +784,12 @@ void Router::collect_events() {
     const auto add = [this](std::vector<base::Report> more) {
         std::move(more.begin(), more.end(), std::back_inserter(feed_.reports()));
     };
-    if (forwarding_.refusal_log().next_report() <= now_) {
-        add(forwarding_.refusal_log().take_reports(now_));
+    if (forwarding_.refuser.record().log().next_report() <= now_) {
+        add(forwarding_.refuser.record().log().take_reports(now_));
     }
     // These lists are nearly always empty, and g++ would call a destructor twice for each.
     const auto add_all = [&]() __attribute__((flatten)) {
-        add(forwarding_.answer_watch().take_reports());
+        add(forwarding_.answer_watch.take_reports());
         add(calls_.take_breaker_reports());
         add(farm_.jobs().owned().take_reports());
         add(gossip_.take_reports());
@@ -846,9 +846,8 @@ void Router::end_turn(base::Instant now) {
     });
     // Calls wait only for a service that the table has had.
     const bool may_wait = options_.wait > base::Duration{} || !options_.issuer.empty();
-    if (may_wait || forwarding_.waiting() > 0 || !forwarding_.backpressure().empty() ||
-        may_reroute || peering_.neighbours().has_tunnels() ||
-        forwarding_.delivery().next_deadline() <= now ||
+    if (may_wait || forwarding_.waiting() > 0 || !forwarding_.backpressure.empty() || may_reroute ||
+        peering_.neighbours().has_tunnels() || forwarding_.delivery.next_deadline() <= now ||
         availability_.returning().needs_update(gossip_, now) ||
         table_.backlog(services_) > most_changes) {
         refresh();
@@ -856,7 +855,7 @@ void Router::end_turn(base::Instant now) {
     forwarding_.turn(now);
     collect_events();
     requests_.end_turn(now);
-    forwarding_.send_pieces(now);
+    forwarding_.transmitter.send_pieces(peering_.neighbours(), now);
     streams_.queues().send(now);
 }
 
@@ -912,7 +911,7 @@ Router::Effects Router::take_effects() {
     effects.has_new_document = records_.take_new_document();
     effects.writes = connections_.take_writes();
     review_output(effects.writes);
-    effects.pauses = forwarding_.backpressure().take_pauses();
+    effects.pauses = forwarding_.backpressure.take_pauses();
     effects.closes = connections_.take_closes();
     if (services_.next_probe() <= now_) {
         effects.probes = services_.begin_probes(now_);

@@ -13,7 +13,7 @@
 //   If has_only_streamed(), turn_streams() can make that true.
 //
 // Each part keeps its own state: Peering the links to other routers, LocalServices the services of
-// this machine, Gossip the routes, Forwarder the envelopes, Calls the open requests, Farm the
+// this machine, Gossip the routes, Forwarding the envelopes, Calls the open requests, Farm the
 // jobs, and StreamEnds the byte streams. Router calls them in the right order, and passes their
 // results on. It also decides when a silence is excused and when a drain has ended (serving.cpp), and
 // in which order the parts stop (stopping.cpp).
@@ -123,18 +123,18 @@ public:
     base::Instant forwarding_deadline() const {
         return std::min({connections_.next_deadline(), peering_.next_ack(),
                          calls_.in_flight().next_deadline(),
-                         forwarding_.refusal_log().next_report(), tunnels_.next_deadline(),
-                         forwarding_.backlogs().next_deadline()});
+                         forwarding_.refuser.record().log().next_report(), tunnels_.next_deadline(),
+                         forwarding_.backlogs.next_deadline()});
     }
 
     // The number of envelopes whose time isn't measured yet. If there are any at the end of a turn,
     // the daemon calls turn_took(), with the time from reading the turn's first bytes to handing
     // the last ones to the system.
     std::uint64_t unmeasured() const {
-        return forwarding_.passage().unmeasured(forwarding_.counters());
+        return forwarding_.passage.unmeasured(forwarding_.counters);
     }
     void turn_took(base::Duration time) {
-        forwarding_.passage().count_turn(time, forwarding_.counters());
+        forwarding_.passage.count_turn(time, forwarding_.counters);
     }
 
     // The queue of a terminal, or nullptr if the terminal is gone.
@@ -176,17 +176,13 @@ public:
     void on_probed(const services::InstanceKey& instance, services::ProbeOutcome outcome,
                    std::string_view why, base::Instant now);
 
-    // These two are those of InstanceChoice, without a stream.
+    // See InstanceChoice. It opens no stream.
     using ChosenInstance = router::ChosenInstance;
     base::Result<ChosenInstance> choose_instance(std::string_view destination,
                                                  std::string_view asker,
                                                  const std::vector<std::uint64_t>& tried = {},
                                                  services::Wanted wanted = {}) {
         return stream_ends(now_).choice().choose(destination, asker, tried, wanted, now_);
-    }
-    bool on_connected(std::string_view service, std::uint64_t id, std::string_view asker, bool good,
-                      base::Instant since, base::Instant now) {
-        return stream_ends(now).choice().on_outcome(service, id, asker, good, since, now);
     }
     // The index of the configured link to a machine, if there is one.
     std::optional<std::size_t> link_to(std::string_view peer) const {
@@ -271,7 +267,7 @@ public:
     // A clock that runs during a turn. Trace reports use it to say how long an envelope was here.
     void set_clock(std::function<base::Instant()> clock) {
         calls_.tracer().set_clock(clock);
-        forwarding_.refuser().set_clock(std::move(clock));
+        forwarding_.refuser.set_clock(std::move(clock));
     }
     void set_tcp_sampler(Peering::TcpSampler sampler) {
         peering_.set_tcp_sampler(std::move(sampler));
@@ -339,25 +335,26 @@ public:
 
     // See OwnServices::OnHttp. The callback must not call the router.
     void on_http(OwnServices::OnHttp callback) {
-        forwarding_.own_services().on_http(std::move(callback));
+        forwarding_.own_services.on_http(std::move(callback));
     }
     // Sends an envelope in the name of a service that this router has asked.
     void originate(const envelope::EnvelopeFields& fields, base::Instant now) {
         begin_call(now);
         refresh();
-        forwarding_.originate(fields, 0, now);
+        forwarding_.binder.originate(fields, 0, now, false);
     }
     // The daemon has given up an envelope that it had taken.
     void discard(envelope::Discard discard, base::Instant now) {
         begin_call(now);
-        forwarding_.discards().report(std::move(discard), nullptr, now);
+        forwarding_.discards.report(std::move(discard), nullptr, now);
     }
     // Logs an error that has come for a part of the daemon, where nobody waits for it.
     void log_unreceived(const envelope::ErrorFields& error, std::string_view terminal,
                         base::Instant now) {
         begin_call(now);
-        forwarding_.refusal_log().note(refusal_of(error.code), error.destination, {}, terminal,
-                                       error.message + " (at " + error.at + ")", now);
+        forwarding_.refuser.record().log().note(refusal_of(error.code), error.destination, {},
+                                                terminal, error.message + " (at " + error.at + ")",
+                                                now);
     }
 
     // For tests and the simulator. `changed` is called at once for every machine whose selected

@@ -122,8 +122,8 @@ void Router::probe_services() {
         const bool is_silent = terminal.last_heard() <= *due->begun;
         const bool excused = is_excused_by_work(connection, is_silent) || !knows_pings ||
                              terminal.output().size() > 0 ||
-                             forwarding_.backpressure().paused(connection.terminal.id()) ||
-                             forwarding_.backpressure().has_congested_queue(due->id);
+                             forwarding_.backpressure.paused(connection.terminal.id()) ||
+                             forwarding_.backpressure.has_congested_queue(due->id);
         services_.end_probe(due->id,
                             !is_silent ? ProbeOutcome::answered
                             : excused  ? ProbeOutcome::excused
@@ -158,7 +158,7 @@ void Router::check_drains() {
     activity.on_detached = std::bind_front(&LocalClients::on_drained, &clients_);
     activity.has_queued = forwarding_.has_envelopes_under_way() || tunnels_.has_unacknowledged() ||
                           pools.waiting_without_session() > 0;
-    activity.last_transit = forwarding_.passage().last_transit;
+    activity.last_transit = forwarding_.passage.last_transit;
     connections_.for_each([&](const Connection& connection) {
         const terminal::Terminal& terminal = connection.terminal;
         if (terminal.is_router() && terminal.up() && !terminal.for_streams()) {

@@ -28,7 +28,7 @@ bool Router::is_quiet(base::Duration quiet, base::Instant now) const {
 bool Router::hand_over_clients(base::Instant now) {
     begin_call(now);
     refresh();
-    const bool has_passed_on = forwarding_.forwarder().pass_on_stranded(now);
+    const bool has_passed_on = forwarding_.forwarder.pass_on_stranded(now);
     // drained() waits for such a link, too. But the route is gone by then, and the wait would use up
     // the time that the other routers allow for the restart.
     bool has_stalled_link = false;
@@ -41,8 +41,8 @@ bool Router::hand_over_clients(base::Instant now) {
     if (!restart_.hand_over_clients(now)) {
         return false;
     }
-    forwarding_.backpressure().held().stop();
-    return has_passed_on && !has_stalled_link && forwarding_.backpressure().held().waiting() == 0 &&
+    forwarding_.backpressure.held().stop();
+    return has_passed_on && !has_stalled_link && forwarding_.backpressure.held().waiting() == 0 &&
            !tunnels_.has_unacknowledged() && topics_.unsent().since == base::never;
 }
 
@@ -65,7 +65,7 @@ void Router::begin_shutdown(base::Instant now) {
     // Envelopes that wait for another router would end with this one. Their senders must hear of it.
     refresh();
     availability_.stop();
-    forwarding_.delivery().stop(now);
+    forwarding_.delivery.stop(now);
     farm_.pools().stop(now);
     forwarding_.on_table_changed(now);
     topics_.stop();
@@ -76,7 +76,7 @@ void Router::begin_shutdown(base::Instant now) {
 }
 
 bool Router::drained() const {
-    bool empty = forwarding_.waiting() == forwarding_.delivery().lanes().waiting();
+    bool empty = forwarding_.waiting() == forwarding_.delivery.lanes().waiting();
     connections_.for_each([&](const Connection& connection) {
         const terminal::Terminal& terminal = connection.terminal;
         empty = empty && (terminal.for_streams() || terminal.output().size() == 0);

@@ -301,7 +301,7 @@ private:
         }
         for (HostId host = 0; host < world_.hosts(); ++host) {
             const router::Router* router = world_.host(host).router.get();
-            totals.holds += router != nullptr ? router->forwarding().counters().holds_sent : 0;
+            totals.holds += router != nullptr ? router->forwarding().counters.holds_sent : 0;
         }
     }
 

@@ -160,10 +160,10 @@ const std::vector<Verb>& own_verbs() {
                  "  timeout         how long an answer may take\n"
                  "  outage_timeout  how long an open connection or an event waits for a path\n"
                  "  wait            how long calls wait while there is no instance\n"
+                 "  reruns          how often a call that may have run goes to another instance\n"
                  "  domain          a further DNS name\n"
                  "A pool can be set before it has a worker, and also has these options:\n"
                  "  lost_after      how long a worker may be unreachable before its jobs are lost\n"
-                 "  reruns          how often a lost job goes to another worker\n"
                  "  run_timeout     how long each attempt may run\n"
                  "  job_memory      how many bytes of running jobs a caller's router keeps\n"
                  "  spread          `all`: jobs don't prefer their caller's own machine\n"
@@ -243,7 +243,8 @@ const std::vector<Verb>& own_verbs() {
                      json_option},
          .make = make_drain},
         {.name = "register",
-         .more = "It stays registered until `deregister`. Without --lease, it outlives a restart.\n",
+         .more =
+             "It stays registered until `deregister`. Without --lease, it outlives a restart.\n",
          .examples = {"register db tcp://127.0.0.1:5432",
                       "register cache tcp://127.0.0.1:6379 --check redis",
                       "register db unix:///run/db.sock --weight 2 --version v2",

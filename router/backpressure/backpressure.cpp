@@ -13,50 +13,37 @@ constexpr base::Duration allowance_interval = std::chrono::milliseconds(50);
 
 }  // namespace
 
-Backpressure::Backpressure(const terminal::Options& options, ConnectionTable& connections,
-                           const NeighbourTable& neighbours, const Paths& paths,
-                           Transmitter& transmitter, const Destinations& destinations,
-                           Counters& counters)
-    : options_(options),
-      connections_(connections),
-      neighbours_(neighbours),
-      paths_(paths),
-      transmitter_(transmitter),
-      destinations_(destinations),
-      senders_(options, connections, neighbours, destinations, counters),
-      held_(options, connections, neighbours, paths, transmitter, destinations, senders_) {}
-
 // Congested queues.
 
 // Other traffic waits until the queue of a link or a connection is short. A backlog may stay as it is.
 Backpressure::QueueState Backpressure::state_of(const Congestions& among, const QueueId& id) const {
     if (&among == &links_) {
-        const Neighbour* link = neighbours_.find(id.first);
+        const Neighbour* link = of_.neighbours.find(id.first);
         return link == nullptr
                    ? QueueState{}
-                   : QueueState{transmitter_.is_short(*link), link->session.acknowledged(),
+                   : QueueState{of_.transmitter.is_short(*link), link->session.acknowledged(),
                                 link->fair_queue.acknowledged_bytes()};
     }
-    const Connection* client = connections_.find(id.first);
+    const Connection* client = of_.connections.find(id.first);
     if (client == nullptr || !client->terminal.up()) {
         return {};
     }
     if (id.second.empty()) {
         const std::uint64_t read =
             client->terminal.counters().bytes_out - client->terminal.output().size();
-        return {.is_short = transmitter_.is_short(*client),
+        return {.is_short = of_.transmitter.is_short(*client),
                 .progress = read + client->forwarding.work.finished(),
                 .drained = read,
-                .has_headroom =
-                    client->terminal.output().size() + options_.high_mark() <= options_.queue};
+                .has_headroom = client->terminal.output().size() + of_.options.high_mark() <=
+                                of_.options.queue};
     }
-    const std::uint64_t excess = client->forwarding.backlog.excess(id.second, options_);
+    const std::uint64_t excess = client->forwarding.backlog.excess(id.second, of_.options);
     const std::uint64_t begun = client->forwarding.backlog.of(id.second).begun_bytes;
-    return {.is_short = excess <= options_.low_mark(),
+    return {.is_short = excess <= of_.options.low_mark(),
             .progress = begun,
             .drained = begun,
-            .must_shrink = excess > options_.queue,
-            .has_headroom = excess <= options_.queue};
+            .must_shrink = excess > of_.options.queue,
+            .has_headroom = excess <= of_.options.queue};
 }
 
 HoldReason Backpressure::reason_of(Congestions& among, const QueueId& id, base::Instant now) {
@@ -87,8 +74,8 @@ std::vector<std::pair<std::uint32_t, base::Instant>> Backpressure::list(const Co
 void Backpressure::on_backlog_grown(const Connection& to, const std::string& name, Transit& transit,
                                     base::Instant now) {
     const QueueId id{to.terminal.id(), name};
-    if ((to.forwarding.backlog.excess(name, options_) >
-             options_.high_mark() + transit.body.size() ||
+    if ((to.forwarding.backlog.excess(name, of_.options) >
+             of_.options.high_mark() + transit.body.size() ||
          services_.contains(id)) &&
         !transit.redirected && !is_stalled(id.first, name)) {
         senders_.hold(transit, reason_of(services_, id, now), now);
@@ -97,7 +84,7 @@ void Backpressure::on_backlog_grown(const Connection& to, const std::string& nam
 
 void Backpressure::hold_for_link(const Neighbour& to, Transit& transit, base::Instant now) {
     senders_.hold(transit, reason_of(links_, {to.id, {}}, now), now);
-    if (to.session.numbered() && delays_other_listeners(transit, destinations_.table(), to.id)) {
+    if (to.session.numbered() && delays_other_listeners(transit, of_.destinations.table(), to.id)) {
         Congestion& link = links_.at({to.id, {}});
         const base::Duration timeout = stall_timeout_for(transit);
         link.silent_since = std::min(link.silent_since, now);
@@ -109,7 +96,7 @@ void Backpressure::hold_for_link(const Neighbour& to, Transit& transit, base::In
 
 base::Duration Backpressure::stall_timeout_for(const Transit& event) const {
     const std::string_view service = envelope::split_address(event.view.destination).service;
-    return stall_timeout_of(destinations_.table().service(service), options_.hold_timeout);
+    return stall_timeout_of(of_.destinations.table().service(service), of_.options.hold_timeout);
 }
 
 void Backpressure::on_progress(Congestion& congestion, const QueueState& state, base::Instant now) {
@@ -118,11 +105,11 @@ void Backpressure::on_progress(Congestion& congestion, const QueueState& state, 
     congestion.room += drained - (state.must_shrink ? drained / 4 : 0);
     congestion.renewed = now;
     congestion.passed_since += drained;
-    if (congestion.passed_since >= options_.low_mark()) {
+    if (congestion.passed_since >= of_.options.low_mark()) {
         congestion.passed_since = 0;
         congestion.since = now;
     }
-    if (now >= congestion.repeated + options_.hold_timeout / 2) {
+    if (now >= congestion.repeated + of_.options.hold_timeout / 2) {
         congestion.repeated = now;
         if (state.has_headroom) {  // a client without `backlog` expects RESUME within that timeout
             senders_.end_for_older(congestion.reason, now);
@@ -137,12 +124,12 @@ void Backpressure::review(Congestions& among, base::Instant now) {
         const QueueState state = state_of(among, one->first);
         const bool has_moved = std::exchange(congestion.progress, state.progress) != state.progress;
         const bool is_backlog = !one->first.second.empty();
-        if (has_moved && !state.is_short && (is_backlog || !options_.fixed.hold_timeout)) {
+        if (has_moved && !state.is_short && (is_backlog || !of_.options.fixed.hold_timeout)) {
             on_progress(congestion, state, now);
         }
         if (state.is_short ||
             (congestion.is_stalled() ? has_moved
-                                   : now >= congestion.renewed + options_.hold_timeout)) {
+                                     : now >= congestion.renewed + of_.options.hold_timeout)) {
             senders_.end(congestion.reason, now);
             one = among.erase(one);
             continue;
@@ -155,7 +142,7 @@ void Backpressure::review(Congestions& among, base::Instant now) {
             congestion.stall_timeout.reset();
             senders_.end(congestion.reason, now);
         }
-        if (congestion.room > (now >= congestion.allow_at ? 0 : options_.low_mark() / 4)) {
+        if (congestion.room > (now >= congestion.allow_at ? 0 : of_.options.low_mark() / 4)) {
             congestion.allow_at = now + allowance_interval;
             senders_.allow(congestion.reason, std::exchange(congestion.room, 0), now);
         }
@@ -189,7 +176,7 @@ bool Backpressure::is_stalled(TerminalId client, const std::string& name) const 
 bool Backpressure::is_stalled(const Neighbour& next, Transit& transit) {
     if (const auto link = links_.find({next.id, {}});
         link != links_.end() && link->second.is_stalled()) {
-        return delays_other_listeners(transit, destinations_.table(), next.id) &&
+        return delays_other_listeners(transit, of_.destinations.table(), next.id) &&
                stall_timeout_for(transit) <= link->second.stalled_for;
     }
     return held_.is_stalled(transit);
@@ -198,14 +185,14 @@ bool Backpressure::is_stalled(const Neighbour& next, Transit& transit) {
 // Queues of other classes.
 
 void Backpressure::on_route_wait(Transit& transit, std::size_t bytes, base::Instant now) {
-    if (bytes > options_.high_mark() && transit.origin == Origin::service) {
+    if (bytes > of_.options.high_mark() && transit.origin == Origin::service) {
         route_reason_ = route_reason_ != 0 ? route_reason_ : senders_.new_reason();
         senders_.hold(transit, route_reason_, now);
     }
 }
 
 void Backpressure::on_route_wait_shorter(std::size_t bytes, base::Instant now) {
-    if (route_reason_ != 0 && bytes <= options_.low_mark()) {
+    if (route_reason_ != 0 && bytes <= of_.options.low_mark()) {
         senders_.end(std::exchange(route_reason_, 0), now);
     }
 }
@@ -214,7 +201,7 @@ void Backpressure::hold_for(QueueHold& hold, Transit& transit, base::Instant now
     if (!hold.is_on()) {
         hold = {.reason = senders_.new_reason(),
                 .since = now,
-                .renew_at = now + options_.hold_timeout / 2};
+                .renew_at = now + of_.options.hold_timeout / 2};
         queue_reasons_.insert(hold.reason);
     }
     // The hold of a pool can last for hours, and its queue has room for a library's frames in flight.
@@ -227,7 +214,7 @@ void Backpressure::renew_hold(QueueHold& hold, base::Instant now) {
     if (now < hold.renew_at) {
         return;
     }
-    hold.renew_at = now + options_.hold_timeout / 2;
+    hold.renew_at = now + of_.options.hold_timeout / 2;
     senders_.repeat(hold.reason, now);
     senders_.read_again(hold.reason);
 }
@@ -256,13 +243,13 @@ bool Backpressure::held_at(const MachineEntry& machine, const ServiceEntry& serv
         return std::all_of(service.here.begin(), service.here.end(),
                            [&](TerminalId id) { return congested(id, service.name); });
     }
-    const auto [link, tunnel] = paths_.own_links(machine);
+    const auto [link, tunnel] = of_.paths.own_links(machine);
     return links_.contains({link, {}}) || links_.contains({tunnel, {}}) ||
            held_.find(machine.name, service.name) != nullptr;
 }
 
 bool Backpressure::held_everywhere(const std::string& service) const {
-    const RouteTable& table = destinations_.table();
+    const RouteTable& table = of_.destinations.table();
     const ServiceEntry* entry = table.service(service);
     return entry != nullptr && !entry->reachable.empty() &&
            std::all_of(
@@ -298,7 +285,7 @@ base::Instant Backpressure::next_deadline() const {
         for (const auto& [id, congestion] : *among) {
             next = std::min(next, congestion.stalls_at());
             if (!congestion.is_stalled()) {
-                next = std::min({next, congestion.renewed + options_.hold_timeout,
+                next = std::min({next, congestion.renewed + of_.options.hold_timeout,
                                  congestion.room > 0 ? congestion.allow_at : base::never});
             }
         }

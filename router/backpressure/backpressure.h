@@ -46,10 +46,7 @@ struct QueueHold {
 
 class Backpressure {
 public:
-    // All of these must outlive this object.
-    Backpressure(const terminal::Options& options, ConnectionTable& connections,
-                 const NeighbourTable& neighbours, const Paths& paths, Transmitter& transmitter,
-                 const Destinations& destinations, Counters& counters);
+    explicit Backpressure(const BackpressureParts& parts) : of_(parts) {}
 
     // True if no queue is congested and no destination is held. This must be fast: it is called for
     // every envelope.
@@ -59,12 +56,12 @@ public:
     // the envelope's sender gets a HOLD.
     void on_queued(const Connection& to, Transit& transit, base::Instant now) {
         // A HOLD names the service that the sender wrote. If that isn't this one, it may be quick.
-        if (transmitter_.congested(to) && !transit.redirected && !is_stalled(to.terminal.id())) {
+        if (of_.transmitter.congested(to) && !transit.redirected && !is_stalled(to.terminal.id())) {
             senders_.hold(transit, reason_of(services_, {to.terminal.id(), {}}, now), now);
         }
     }
     void on_queued(const Neighbour& to, Transit& transit, base::Instant now) {
-        if (transmitter_.must_hold(to, transit)) {
+        if (of_.transmitter.must_hold(to, transit)) {
             hold_for_link(to, transit, now);
         }
     }
@@ -175,14 +172,9 @@ private:
     base::Duration stall_timeout_for(const Transit& event) const;
     bool held_everywhere(const std::string& service) const;
 
-    const terminal::Options& options_;
-    ConnectionTable& connections_;
-    const NeighbourTable& neighbours_;
-    const Paths& paths_;
-    Transmitter& transmitter_;
-    const Destinations& destinations_;
-    HeldSenders senders_;
-    HeldDestinations held_;
+    BackpressureParts of_;
+    HeldSenders senders_{of_};
+    HeldDestinations held_{of_, senders_};
     HoldReason route_reason_ = 0;  // while many envelopes wait for a route
     std::set<HoldReason> queue_reasons_;
     Congestions services_;

@@ -45,7 +45,7 @@ HeldDestination* HeldDestinations::find_held(std::string_view machine, std::stri
 
 // A confined member gets half of the bytes that the other machines have left.
 bool HeldDestinations::has_used_its_bytes(std::string_view machine) const {
-    const MachineEntry* entry = destinations_.table().machine(machine);
+    const MachineEntry* entry = of_.destinations.table().machine(machine);
     if (entry == nullptr || !entry->is_confined) {
         return false;
     }
@@ -53,7 +53,7 @@ bool HeldDestinations::has_used_its_bytes(std::string_view machine) const {
     for (const auto& [service, held] : held_.find(machine)->second) {
         own += held.waiting.bytes();
     }
-    return waiting_bytes() + own > options_.held;
+    return waiting_bytes() + own > of_.options.held;
 }
 
 HeldDestinations::Keeping HeldDestinations::keep(Transit& transit, base::Instant now) {
@@ -70,36 +70,38 @@ HeldDestinations::Keeping HeldDestinations::keep(Transit& transit, base::Instant
         return Keeping::not_held;
     }
     const ServiceEntry* service =
-        destinations_.table().service(envelope::split_address(transit.view.destination).service);
+        of_.destinations.table().service(envelope::split_address(transit.view.destination).service);
     const std::uint32_t most = service != nullptr ? service->policy->breaker.pending : 0;
-    const Connection* from = connections_.find(transit.from);
+    const Connection* from = of_.connections.find(transit.from);
     const bool is_paused_late = from != nullptr && from->forwarding.backlog.is_reported;
     // A neighbour can't call back the envelopes that it has sent before it hears of the hold.
-    const std::size_t in_flight_max = from != nullptr && from->neighbour != 0
-                                          ? std::min(options_.unacknowledged, 3 * options_.queue)
-                                          : (is_paused_late ? options_.queue : 0);
+    const std::size_t in_flight_max =
+        from != nullptr && from->neighbour != 0
+            ? std::min(of_.options.unacknowledged, 3 * of_.options.queue)
+            : (is_paused_late ? of_.options.queue : 0);
     const std::size_t bytes_max =
         transit.hold.has_had_room
-            ? options_.held
-            : options_.queue +
-                  std::max(in_flight_max, options_.large_frame_room(transit.body.size()));
+            ? of_.options.held
+            : of_.options.queue +
+                  std::max(in_flight_max, of_.options.large_frame_room(transit.body.size()));
     if ((most > 0 && held->waiting.size() >= most) ||
-        waiting_bytes() + transit.body.size() > options_.held || has_used_its_bytes(transit.pin) ||
-        !held->waiting.add(transit, with_room_for_entries(bytes_max, held->waiting, options_),
+        waiting_bytes() + transit.body.size() > of_.options.held ||
+        has_used_its_bytes(transit.pin) ||
+        !held->waiting.add(transit, with_room_for_entries(bytes_max, held->waiting, of_.options),
                            now)) {
         return Keeping::no_room;
     }
     senders_.hold(transit, held->reason, now);
     if (held->stalls_at == base::never &&
-        delays_other_listeners(transit, destinations_.table(), 0)) {
-        held->stalls_at = now + stall_timeout_of(service, options_.hold_timeout);
+        delays_other_listeners(transit, of_.destinations.table(), 0)) {
+        held->stalls_at = now + stall_timeout_of(service, of_.options.hold_timeout);
     }
     return Keeping::waits;
 }
 
 // It waits as if the link had just ended a hold.
 bool HeldDestinations::keep_for_link(Transit& transit, const Neighbour& link, base::Instant now) {
-    if ((!transit.hold.has_had_room && options_.large_frame_room(transit.body.size()) == 0) ||
+    if ((!transit.hold.has_had_room && of_.options.large_frame_room(transit.body.size()) == 0) ||
         transit.job.is_kept() || !can_be_held(transit) || has_job_tag(transit.body, transit.view)) {
         return false;
     }
@@ -115,9 +117,9 @@ bool HeldDestinations::keep_for_link(Transit& transit, const Neighbour& link, ba
 void HeldDestinations::on_hold(const Neighbour& by, std::string_view destination, base::Instant now,
                                std::uint32_t allowance) {
     const envelope::Address address = envelope::split_address(destination);
-    const MachineEntry* machine = destinations_.table().machine(address.machine);
+    const MachineEntry* machine = of_.destinations.table().machine(address.machine);
     if (!envelope::valid_address(destination) || machine == nullptr ||
-        !paths_.leads_to(by.id, *machine)) {
+        !of_.paths.leads_to(by.id, *machine)) {
         return;  // our route to that machine doesn't use this link
     }
     HeldDestination* held = find_held(address.machine, address.service);
@@ -125,7 +127,7 @@ void HeldDestinations::on_hold(const Neighbour& by, std::string_view destination
     if (held == nullptr) {
         const auto own = held_.find(address.machine);
         if (size() + (own != held_.end() ? own->second.size() : 0) >= most_destinations) {
-            if (Connection* link = connections_.find(by.terminal)) {
+            if (Connection* link = of_.connections.find(by.terminal)) {
                 ++link->terminal.counters().skipped;
             }
             return;
@@ -136,18 +138,19 @@ void HeldDestinations::on_hold(const Neighbour& by, std::string_view destination
         senders_.repeat(held->reason, now);
     }
     held->by = by.id;
-    if (is_new || !options_.fixed.hold_timeout || allowance > 0) {
-        held->until = now + options_.hold_timeout;
+    if (is_new || !of_.options.fixed.hold_timeout || allowance > 0) {
+        held->until = now + of_.options.hold_timeout;
     }
     held->allowance = (is_new ? 0 : held->allowance) + allowance;
     if (allowance > 0) {
-        const bool must_shrink = held->waiting.bytes() > options_.queue / 2;
+        const bool must_shrink = held->waiting.bytes() > of_.options.queue / 2;
         senders_.allow(held->reason, allowance - (must_shrink ? allowance / 4 : 0), now);
         held->next_slice = now;
         held->is_stalled = false;
         if (held->stalls_at != base::never) {
-            held->stalls_at = now + stall_timeout_of(destinations_.table().service(address.service),
-                                                     options_.hold_timeout);
+            held->stalls_at =
+                now + stall_timeout_of(of_.destinations.table().service(address.service),
+                                       of_.options.hold_timeout);
         }
     }
     held->ending = false;
@@ -169,7 +172,7 @@ void HeldDestinations::on_link_resumed(const Neighbour& neighbour, base::Instant
         for (auto& [service, held] : services) {
             if (held.by == neighbour.id && !held.ending) {
                 held.ending = true;
-                held.next_slice = now + std::max(options_.hello, 2 * neighbour.round_trip);
+                held.next_slice = now + std::max(of_.options.hello, 2 * neighbour.round_trip);
             }
         }
     }
@@ -178,9 +181,9 @@ void HeldDestinations::on_link_resumed(const Neighbour& neighbour, base::Instant
 // A hold ends when our route to its destination no longer uses the link that asked for the hold.
 void HeldDestinations::on_table_changed(base::Instant now) {
     for (auto& [machine, services] : held_) {
-        const MachineEntry* entry = destinations_.table().machine(machine);
+        const MachineEntry* entry = of_.destinations.table().machine(machine);
         for (auto& [service, held] : services) {
-            if (!held.ending && (entry == nullptr || !paths_.leads_to(held.by, *entry))) {
+            if (!held.ending && (entry == nullptr || !of_.paths.leads_to(held.by, *entry))) {
                 held.ending = true;
                 held.next_slice = now;
             }
@@ -191,7 +194,7 @@ void HeldDestinations::on_table_changed(base::Instant now) {
 std::deque<WaitingQueue::Entry> HeldDestinations::take_unreachable() {
     std::deque<WaitingQueue::Entry> taken;
     for (auto& [machine, services] : held_) {
-        const MachineEntry* entry = destinations_.table().machine(machine);
+        const MachineEntry* entry = of_.destinations.table().machine(machine);
         if (entry == nullptr || !entry->reachable()) {
             for (auto& [service, held] : services) {
                 std::ranges::move(held.waiting.take_all(), std::back_inserter(taken));
@@ -222,7 +225,7 @@ std::deque<WaitingQueue::Entry> HeldDestinations::take_allowed(HeldDestination& 
         }
     }
     while (!held.ending && is_next_allowed(held) &&
-           before - held.waiting.bytes() < options_.high_mark()) {
+           before - held.waiting.bytes() < of_.options.high_mark()) {
         taken.push_back(held.waiting.take_at(0));
         held.allowance -= std::ssize(*taken.back().body);
     }
@@ -232,11 +235,12 @@ std::deque<WaitingQueue::Entry> HeldDestinations::take_allowed(HeldDestination& 
 void HeldDestinations::release(const std::string& machine, const std::string& service,
                                base::Instant now, const GoOn& go_on) {
     HeldDestination& held = *find_held(machine, service);
-    const MachineEntry* entry = destinations_.table().machine(machine);
+    const MachineEntry* entry = of_.destinations.table().machine(machine);
     const Neighbour* next =
-        entry == nullptr ? nullptr
-                         : neighbours_.find(Paths::own_link(
-                               *entry, paths_.leads_to(held.by, *entry) ? held.by : entry->next));
+        entry == nullptr
+            ? nullptr
+            : of_.neighbours.find(Paths::own_link(
+                  *entry, of_.paths.leads_to(held.by, *entry) ? held.by : entry->next));
     const bool too_late = !held.ending && now >= held.until;
     // A router that stops would refuse them. They wait for the next one, ahead of all later ones.
     const bool awaits_restart = entry != nullptr && entry->stopping && entry->reachable() &&
@@ -245,7 +249,7 @@ void HeldDestinations::release(const std::string& machine, const std::string& se
     std::deque<WaitingQueue::Entry> released;
     if (too_late) {
         released = held.waiting.take_all();
-    } else if (!awaits_restart && (next == nullptr || !transmitter_.congested(*next))) {
+    } else if (!awaits_restart && (next == nullptr || !of_.transmitter.congested(*next))) {
         released = take_allowed(held, now);
     }
     for (WaitingQueue::Entry& one : released) {
@@ -273,15 +277,15 @@ bool HeldDestinations::is_stalled(Transit& transit) {
     const HeldDestination* held =
         find_held(transit.pin, envelope::split_address(transit.view.destination).service);
     return held != nullptr && held->is_stalled &&
-           delays_other_listeners(transit, destinations_.table(), 0);
+           delays_other_listeners(transit, of_.destinations.table(), 0);
 }
 
 // A machine that vanishes during its HOLD sends no RESUME. Its link is idle, so it needs a PING.
 void HeldDestinations::review_route(const std::string& machine, HeldDestination& held,
                                     base::Instant now) {
-    const MachineEntry* entry = destinations_.table().machine(machine);
-    const Neighbour* by = neighbours_.find(held.by);
-    Connection* carrier = by != nullptr ? connections_.find(by->terminal) : nullptr;
+    const MachineEntry* entry = of_.destinations.table().machine(machine);
+    const Neighbour* by = of_.neighbours.find(held.by);
+    Connection* carrier = by != nullptr ? of_.connections.find(by->terminal) : nullptr;
     const bool is_silent =
         entry == nullptr || !entry->is_sound() || carrier == nullptr || carrier->terminal.silent();
     held.stalls_at = now + route_review_interval;
@@ -289,7 +293,7 @@ void HeldDestinations::review_route(const std::string& machine, HeldDestination&
         senders_.end(held.reason, now);
     } else if (!is_silent) {
         carrier->terminal.hurry(now);
-        connections_.list_for_write(*carrier);
+        of_.connections.list_for_write(*carrier);
     }
 }
 

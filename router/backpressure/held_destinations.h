@@ -46,17 +46,8 @@ public:
     // So many are held at the same time. A machine gets half of what the others have left.
     static constexpr std::size_t most_destinations = 8192;
 
-    // All of these must outlive this object.
-    HeldDestinations(const terminal::Options& options, ConnectionTable& connections,
-                     const NeighbourTable& neighbours, const Paths& paths, Transmitter& transmitter,
-                     const Destinations& destinations, HeldSenders& senders)
-        : options_(options),
-          connections_(connections),
-          neighbours_(neighbours),
-          paths_(paths),
-          transmitter_(transmitter),
-          destinations_(destinations),
-          senders_(senders) {}
+    HeldDestinations(const BackpressureParts& parts, HeldSenders& senders)
+        : of_(parts), senders_(senders) {}
 
     // Call it before an envelope is sent to another machine. If its destination is held, the
     // envelope is kept here.
@@ -114,12 +105,7 @@ private:
     void release(const std::string& machine, const std::string& service, base::Instant now,
                  const GoOn& go_on);
 
-    const terminal::Options& options_;
-    ConnectionTable& connections_;
-    const NeighbourTable& neighbours_;
-    const Paths& paths_;
-    Transmitter& transmitter_;
-    const Destinations& destinations_;
+    BackpressureParts of_;
     HeldSenders& senders_;
     std::map<std::string, std::map<std::string, HeldDestination, std::less<>>, std::less<>> held_;
     bool is_stopping_ = false;

@@ -20,16 +20,16 @@ bool can_be_held(Transit& transit) {
 
 void HeldSenders::hold(Transit& transit, HoldReason reason, base::Instant now,
                        Tolerance tolerance) {
-    const Connection* from = connections_.find(transit.from);
+    const Connection* from = of_.connections.find(transit.from);
     if (from == nullptr || transit.job.is_kept() || !can_be_held(transit)) {
         return;
     }
     std::string address(transit.view.destination);  // a service gets the address that it wrote
     if (from->neighbour != 0) {                     // a router always gets `service@machine`
-        address = envelope::make_address(envelope::split_address(address).service,
-                                         transit.pin.empty()
-                                             ? std::string_view(destinations_.table().self().name)
-                                             : transit.pin);
+        address = envelope::make_address(
+            envelope::split_address(address).service,
+            transit.pin.empty() ? std::string_view(of_.destinations.table().self().name)
+                                : transit.pin);
     }
     hold_address(*from, address, reason, transit.body.size(), tolerance, now);
 }
@@ -65,11 +65,11 @@ void HeldSenders::hold_address(const Connection& from, const std::string& addres
         for (const auto& [other, its] : senders_) {
             sum += std::max<std::int64_t>(0, its.bytes);
         }
-        return std::cmp_greater(sum, 2 * options_.queue);
+        return std::cmp_greater(sum, 2 * of_.options.queue);
     };
-    if (std::cmp_greater(held.bytes, options_.low_mark()) && !backlog.is_long &&
-        (!backlog.is_reported || std::cmp_greater(held.bytes, options_.high_mark() + 2 * bytes) ||
-         is_crowded())) {
+    if (std::cmp_greater(held.bytes, of_.options.low_mark()) && !backlog.is_long &&
+        (!backlog.is_reported ||
+         std::cmp_greater(held.bytes, of_.options.high_mark() + 2 * bytes) || is_crowded())) {
         set_paused(sender, held, true);
     }
 }
@@ -196,18 +196,18 @@ void HeldSenders::send(Sender to, Kind kind, std::string_view address, base::Ins
                        std::size_t allowance) {
     TerminalId terminal = to.service;
     if (to.link != 0) {
-        const Neighbour* neighbour = neighbours_.find(to.link);
+        const Neighbour* neighbour = of_.neighbours.find(to.link);
         terminal = neighbour != nullptr ? neighbour->terminal : 0;
     }
-    Connection* connection = connections_.find(terminal);
+    Connection* connection = of_.connections.find(terminal);
     if (connection == nullptr || !connection->terminal.up()) {
         return;  // repeat_to() follows when the link is resumed
     }
-    counters_.holds_sent += kind == Kind::hold && allowance == 0 ? 1 : 0;
+    of_.counters.holds_sent += kind == Kind::hold && allowance == 0 ? 1 : 0;
     base::Bytes body;
     envelope::append_hold(body, address, allowance);
     connection->terminal.send_control(kind, body, now);
-    connections_.list_for_write(*connection);
+    of_.connections.list_for_write(*connection);
 }
 
 bool HeldSenders::is_paused(TerminalId service) const {

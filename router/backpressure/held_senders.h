@@ -21,6 +21,9 @@
 
 namespace jetway::router {
 
+class Paths;
+class Transmitter;
+
 // A sender is a service's connection or a neighbour's link. The other member is 0.
 struct Sender {
     TerminalId service = 0;
@@ -34,6 +37,17 @@ using HoldReason = std::uint64_t;
 
 // Error envelopes, envelopes to a router itself, and those of `ping` and `trace` are never held.
 bool can_be_held(Transit& transit);
+
+// What the classes of this folder borrow. All of it must outlive them.
+struct BackpressureParts {
+    const terminal::Options& options;
+    ConnectionTable& connections;
+    const NeighbourTable& neighbours;
+    const Paths& paths;
+    Transmitter& transmitter;
+    const Destinations& destinations;
+    Counters& counters;
+};
 
 class HeldSenders {
 public:
@@ -49,15 +63,7 @@ public:
     // How many envelopes a queue takes from a held client before they count against that client.
     enum class Tolerance : std::uint8_t { none, few, any };
 
-    // All of these must outlive this object.
-    HeldSenders(const terminal::Options& options, ConnectionTable& connections,
-                const NeighbourTable& neighbours, const Destinations& destinations,
-                Counters& counters)
-        : options_(options),
-          connections_(connections),
-          neighbours_(neighbours),
-          destinations_(destinations),
-          counters_(counters) {}
+    explicit HeldSenders(const BackpressureParts& parts) : of_(parts) {}
 
     HoldReason new_reason() { return ++last_reason_; }
     // Call it for each envelope that meets the reason.
@@ -107,11 +113,7 @@ private:
     void pass_allowance(Sender sender, Held& held, const std::string& address, Hold& hold,
                         base::Instant now);
 
-    const terminal::Options& options_;
-    ConnectionTable& connections_;
-    const NeighbourTable& neighbours_;
-    const Destinations& destinations_;
-    Counters& counters_;
+    BackpressureParts of_;
     HoldReason last_reason_ = 0;
     bool has_reason_ended_ = false;
     std::map<Sender, Held> senders_;

@@ -11,9 +11,7 @@ namespace jetway::router {
 void Calls::on_request(const envelope::EnvelopeView& view, const Destination& to,
                        const Decision& decision, base::Instant now) {
     const services::Policy& policy = *to.service->policy;
-    const bool goes = decision.outcome == Decision::Outcome::delivered ||
-                      decision.outcome == Decision::Outcome::forwarded;
-    if (!goes || !policy.counts_requests() || view.id.empty() || view.is_answer() ||
+    if (!decision.leads_on() || !policy.counts_requests() || view.id.empty() || view.is_answer() ||
         to.address.everywhere() || view.answer_to().empty()) {
         return;
     }
@@ -167,20 +165,14 @@ void Calls::send_error(envelope::EnvelopeFields fields, envelope::ErrorFields er
 
 void Calls::fail(std::string_view answer_to, base::ByteView id, envelope::ErrorFields error,
                  bool is_protected, base::Instant now) {
-    envelope::EnvelopeFields fields;
-    fields.destination = answer_to;
-    fields.in_reply_to = id;
-    send_error(fields, std::move(error), is_protected, now);
+    send_error({.destination = answer_to, .in_reply_to = id}, std::move(error), is_protected, now);
 }
 
 void Calls::send_notice(const RequestNotice& notice, base::Instant now) {
     const std::string router = envelope::make_address("router", notice.machine);
     const base::Bytes data = notice.data();
-    envelope::EnvelopeFields fields;
-    fields.destination = router;
-    fields.in_reply_to = notice.id;
-    fields.data = data;
-    send_error(fields, {std::string(notice.code), {}, {}, notice.service}, notice.is_protected, now,
+    send_error({.destination = router, .in_reply_to = notice.id, .data = data},
+               {std::string(notice.code), {}, {}, notice.service}, notice.is_protected, now,
                notice.is_duplicate ? envelope::flag::possible_duplicate : 0);
 }
 
@@ -223,11 +215,8 @@ void Calls::cancel_at(std::string_view machine, std::string_view service,
         return cancel_here(service, request, Trust::local, now);
     }
     const std::string router = envelope::make_address("router", machine);
-    envelope::EnvelopeFields fields;
-    fields.source = request.address;
-    fields.destination = router;
-    fields.in_reply_to = request.id;
-    send_error(fields, {std::string(envelope::notice::cancelled), {}, {}, std::string(service)},
+    send_error({.source = request.address, .destination = router, .in_reply_to = request.id},
+               {std::string(envelope::notice::cancelled), {}, {}, std::string(service)},
                options_.access.protects(service), now);
 }
 

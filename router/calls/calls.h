@@ -1,4 +1,4 @@
-// Calls: follows requests until their answer or their cancellation. Forwarder tells it of each once,
+// Calls: follows requests until their answer or their cancellation. The forwarding tells it of each once,
 // and it tells the tables that want to know. They all match by envelope::RequestKey.
 //
 //   on_request()     the instance is chosen        InFlight: `least-conn`, breakers, timeouts
@@ -22,12 +22,9 @@
 
 namespace jetway::router {
 
-class JobKeeper;
-class WorkerPools;
-
 class Calls final {
 public:
-    // Sends the jobs that have waited, and the envelopes that Calls makes. Forwarder implements it.
+    // Sends the jobs that have waited, and the envelopes that Calls makes. JobCarrier implements it.
     class Outlet : public JobOutlet {
     public:
         virtual const AccessCheck& access() const = 0;
@@ -113,12 +110,6 @@ public:
     const ServiceMeters& meters() const { return meters_; }
     Tracer& tracer() { return tracer_; }
     const Tracer& tracer() const { return tracer_; }
-
-    // Only for programs with a router inside. The farm defines them, and others use Router::farm().
-    JobKeeper& jobs();
-    const JobKeeper& jobs() const;
-    WorkerPools& pools();
-    const WorkerPools& pools() const;
 
 private:
     // Listeners of `service@*` need not answer, and a streamed call answers by its stream.

@@ -67,7 +67,7 @@ Answer answer_events(const RouterState& router, const ControlRequest& request) {
 
 Answer answer_refusals(const RouterState& router, const ControlRequest& /*request*/) {
     Json rows = Json::array();
-    for (const RefusalLog::Row* row : router.forwarding.refusal_log().rows()) {
+    for (const RefusalLog::Row* row : router.forwarding.refuser.record().log().rows()) {
         rows.push_back({{"code", refusal_code(row->code)},
                         {"destination", row->destination},
                         {"source", row->source},

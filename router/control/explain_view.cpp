@@ -1,5 +1,5 @@
 // The answer to `explain`: where an envelope would go now, and why it would not go to the other
-// candidates. The Forwarder makes the decision, as for a real envelope. If the service takes no
+// candidates. The Binder makes the decision, as for a real envelope. If the service takes no
 // envelopes, the answer is about a connection to it.
 #include <algorithm>
 #include <nlohmann/json.hpp>
@@ -205,10 +205,10 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
     base::Bytes headers;
     const envelope::EnvelopeView asked_for = envelope_of(request, headers);
     const RouteTable& table = router.forwarding.table();
-    Destination to = router.forwarding.destinations().resolve(destination, nullptr);
+    Destination to = router.forwarding.destinations.resolve(destination, nullptr);
     const Takes what = to.service != nullptr ? to.service->takes() : Takes::envelopes;
     if (what == Takes::envelopes) {
-        to = router.forwarding.destinations().resolve(destination, &asked_for);
+        to = router.forwarding.destinations.resolve(destination, &asked_for);
     }
     const bool has_http_rules = what == Takes::streams && to.service->http &&
                                 address.machine.empty() && to.service->policy->has_http_rules();
@@ -220,9 +220,9 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
     const ServiceEntry* service = to.service;
     Decision decision =
         what == Takes::envelopes
-            ? router.forwarding.decide(destination, router.now, &asked_for)
+            ? router.forwarding.binder.decide(destination, router.now, &asked_for)
             : router.forwarding.decider(asked_for, router.now)
-                  .for_stream(router.forwarding.destinations(), target, what, {}, to.wanted);
+                  .for_stream(router.forwarding.destinations, target, what, {}, to.wanted);
     const services::Policy* pool =
         router.farm.pools().policy_of(service != nullptr ? service->name : address.service);
     if (pool != nullptr && what == Takes::envelopes) {
@@ -320,7 +320,7 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
         const auto add = [&](std::string_view terminal, std::string_view neighbour,
                              std::uint16_t cost, std::uint16_t hops, bool chosen,
                              const std::string& reason, base::Duration age, TerminalId by) {
-            const Backpressure& holds = router.forwarding.backpressure();
+            const Backpressure& holds = router.forwarding.backpressure;
             candidates.push_back(
                 {{"machineId", view.machine},
                  {"terminal", terminal},

@@ -62,10 +62,10 @@ Rows service_rows(const RouterState& router) {
             services[name].pending += backlog.pending.count;
         }
     });
-    for (const auto& [name, refused] : router.forwarding.refused_by_service()) {
+    for (const auto& [name, refused] : router.forwarding.refuser.record().by_service()) {
         services[name].refused = &refused;
     }
-    for (const auto& [name, results] : router.forwarding.backlogs().results()) {
+    for (const auto& [name, results] : router.forwarding.backlogs.results()) {
         if (services.contains(name) || results.discarded + results.failed > 0) {
             services[name].results = results;
         }
@@ -84,7 +84,7 @@ Rows service_rows(const RouterState& router) {
 }  // namespace
 
 Answer answer_ledger(const RouterState& router, const ControlRequest& /*request*/) {
-    const Counters& counters = router.forwarding.counters();
+    const Counters& counters = router.forwarding.counters;
     Counters::Gone gone = counters.gone;
     for (const LinkId id : router.neighbours.without_routes()) {
         gone.received += router.neighbours.find(id)->envelopes_in;

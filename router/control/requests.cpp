@@ -268,7 +268,7 @@ base::Result<Requests::Make> Requests::trace(const envelope::EnvelopeView& envel
     if (service != nullptr && service->takes() != Takes::envelopes) {
         const Decision decision =
             state_.forwarding.decider(envelope, state_.now)
-                .for_stream(state_.forwarding.destinations(), destination, service->takes());
+                .for_stream(state_.forwarding.destinations, destination, service->takes());
         if (decision.outcome == Decision::Outcome::refused) {
             return Error{std::string(refusal_code(decision.refusal)),
                          std::string(decision.message)};
@@ -281,15 +281,13 @@ base::Result<Requests::Make> Requests::trace(const envelope::EnvelopeView& envel
     const std::string source(envelope.source.substr(0, envelope::max_address));
     return Make([this, source, destination](const AnswerTo& to) {
         const std::uint8_t nil = 0xc0;
-        forwarding_.originate({.source = source,
-                               .destination = destination,
-                               .reply_to = to.address,
-                               .id = to.id,
-                               .in_reply_to = {},
-                               .headers = {},
-                               .error = nullptr,
-                               .data = {&nil, 1}},
-                              envelope::flag::trace | envelope::flag::dry, state_.now);
+        forwarding_.binder.originate({.source = source,
+                                      .destination = destination,
+                                      .reply_to = to.address,
+                                      .id = to.id,
+                                      .data = {&nil, 1}},
+                                     envelope::flag::trace | envelope::flag::dry, state_.now,
+                                     false);
         return std::nullopt;
     });
 }
@@ -384,15 +382,11 @@ std::size_t Requests::send(const AnswerTo& to, const Answer& answer) {
                  .at = state_.options.machine,
                  .destination = to.destination};
     }
-    forwarding_.originate({.source = {},
-                           .destination = to.address,
-                           .reply_to = {},
-                           .id = {},
-                           .in_reply_to = to.id,
-                           .headers = {},
-                           .error = answer ? nullptr : &error,
-                           .data = answer ? base::ByteView(*answer) : base::ByteView()},
-                          0, state_.now);
+    forwarding_.binder.originate({.destination = to.address,
+                                  .in_reply_to = to.id,
+                                  .error = answer ? nullptr : &error,
+                                  .data = answer ? base::ByteView(*answer) : base::ByteView()},
+                                 0, state_.now, false);
     return answer ? answer->size() : 0;
 }
 

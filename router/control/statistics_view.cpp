@@ -30,15 +30,9 @@ Json histogram_json(const Histogram<Bounds>& histogram) {
 
 // How many envelopes took 0, 1, 2… hops. The list ends with the longest way.
 Json hops_json(const Passage& passage) {
-    std::size_t used = passage.hops.size();
-    while (used > 0 && passage.hops[used - 1] == 0) {
-        --used;
-    }
-    Json counts = Json::array();
-    for (std::size_t i = 0; i < used; ++i) {
-        counts.push_back(passage.hops[i]);
-    }
-    return counts;
+    const auto longest = std::find_if(passage.hops.rbegin(), passage.hops.rend(),
+                                      [](auto count) { return count != 0; });
+    return std::vector(passage.hops.begin(), longest.base());
 }
 
 Json terminals_json(const Traffic::Rows& rows) {
@@ -295,15 +289,6 @@ std::string access_digest(const envelope::AccessRules& access) {
     return text.empty() ? text : envelope::sha256_hex(base::as_bytes(text)).substr(0, digits);
 }
 
-// How often each limit was reached, by its name.
-Json limits_json(const ConnectionLimits& limits) {
-    Json reached = Json::object();
-    for (const auto& [limit, count] : limits.reached()) {
-        reached[limit] = count;
-    }
-    return reached;
-}
-
 }  // namespace
 
 Json RouterState::begin(std::string_view schema) const {
@@ -337,19 +322,19 @@ Json requests_json(const RequestQueue& queue) {
 
 // The messages that programs of this machine have sent.
 Json messages_json(const Forwarding& forwarding) {
-    const Delivery& delivery = forwarding.delivery();
+    const Delivery& delivery = forwarding.delivery;
     return {{"unsettled", delivery.outflows().unsettled() + delivery.lanes().waiting()},
             {"keptBytes", delivery.outflows().bytes() + delivery.lanes().bytes()},
-            {"resent", forwarding.counters().resent},
-            {"released", forwarding.counters().released},
-            {"failed", forwarding.counters().failed}};
+            {"resent", forwarding.counters.resent},
+            {"released", forwarding.counters.released},
+            {"failed", forwarding.counters.failed}};
 }
 
 Json holds_json(const Forwarding& forwarding) {
-    const Backpressure& holds = forwarding.backpressure();
+    const Backpressure& holds = forwarding.backpressure;
     return {{"destinations", holds.held().size()},
             {"told", holds.sent_holds()},
-            {"toldEver", forwarding.counters().holds_sent},
+            {"toldEver", forwarding.counters.holds_sent},
             {"waiting", holds.held().waiting()},
             {"waitingBytes", holds.held().waiting_bytes()}};
 }
@@ -370,7 +355,7 @@ Json streams_json(const StreamCounters& counters) {
 }
 
 Answer answer_status(const RouterState& router, const ControlRequest& /*request*/) {
-    const Counters& counters = router.forwarding.counters();
+    const Counters& counters = router.forwarding.counters;
     std::size_t up = 0;
     std::uint64_t skipped = 0;
     router.connections.for_each([&](const Connection& connection) {
@@ -418,7 +403,7 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
                           {"handedOver", counters.handed_over},
                           {"waiting", router.forwarding.waiting()}};
     answer["streams"] = streams_json(router.traffic.streams());
-    answer["limitsReached"] = limits_json(router.limits);
+    answer["limitsReached"] = router.limits.reached();
     answer["requests"] = requests_json(*router.requests);
     answer["holds"] = holds_json(router.forwarding);
     const gossip::Counters& gossip = router.gossip.counters();
@@ -456,8 +441,8 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
 }
 
 Answer answer_statistics(const RouterState& router, const ControlRequest& /*request*/) {
-    const Counters& counters = router.forwarding.counters();
-    const Passage& passage = router.forwarding.passage();
+    const Counters& counters = router.forwarding.counters;
+    const Passage& passage = router.forwarding.passage;
     const gossip::Counters& gossip = router.gossip.counters();
     const ProcessFigures figures = router.figures();
     const Drains::Drain* drain = router.drains.all();
@@ -480,14 +465,14 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
                            {"handedOver", counters.handed_over},
                            {"waiting", router.forwarding.waiting()},
                            {"errorsHeld", counters.errors_suppressed},
-                           {"endless", router.forwarding.answer_watch().found()},
+                           {"endless", router.forwarding.answer_watch.found()},
                            {"refused", std::move(refused)}};
     answer["streams"] = streams_json(router.traffic.streams());
     answer["forwarding"] = histogram_json(passage.forwarding);
     answer["waited"] = histogram_json(passage.waiting);
     answer["hops"] = hops_json(passage);
     answer["connections"] = router.connections.size();
-    answer["limitsReached"] = limits_json(router.limits);
+    answer["limitsReached"] = router.limits.reached();
     answer["terminals"] =
         terminals_json(router.traffic.rows(router.connections, router.neighbours));
     answer["requests"] = requests_json(*router.requests);
@@ -555,8 +540,8 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
     answer["withoutPrimary"] = without_primary_json(router);
     answer["workerPools"] = pools_json(router);
     answer["topics"] = topic_statistics_json(router);
-    answer["missedEvents"] = router.forwarding.counters().missed_events;
-    answer["discarded"] = router.forwarding.counters().discarded;
+    answer["missedEvents"] = router.forwarding.counters.missed_events;
+    answer["discarded"] = router.forwarding.counters.discarded;
     answer["messages"] = messages_json(router.forwarding);
     const tracing::SpanQueue::Counters& spans = router.calls.tracer().queue().counters();
     answer["spans"] = {{"exported", spans.exported},

@@ -33,7 +33,7 @@ void add_idle(Rows& rows, std::string_view name, std::string_view type, std::str
 
 Answer answer_terminals(const RouterState& router, const ControlRequest& /*request*/) {
     std::map<TerminalId, base::Instant> congested;  // services that don't read, since when
-    for (const auto& [terminal, since] : router.forwarding.backpressure().congested_services()) {
+    for (const auto& [terminal, since] : router.forwarding.backpressure.congested_services()) {
         congested.emplace(terminal, since);
     }
     Rows rows;
@@ -65,7 +65,7 @@ Answer answer_terminals(const RouterState& router, const ControlRequest& /*reque
                  "framesOut", counters.frames_out, "bytesIn", counters.bytes_in, "bytesOut",
                  counters.bytes_out, "refused", counters.refused, "unhealthy", connection.unhealthy,
                  "heldMs", held_ms, "stalled",
-                 router.forwarding.backpressure().is_stalled(terminal.id()), "missedEvents",
+                 router.forwarding.backpressure.is_stalled(terminal.id()), "missedEvents",
                  connection.forwarding.missed_events);
     });
     for (const ConfiguredLink& link : router.links.configured()) {

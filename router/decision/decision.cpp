@@ -12,11 +12,7 @@ namespace {
 using Outcome = Decision::Outcome;
 
 Decision refused(Refusal refusal, std::string_view message, const char* cause = "") {
-    Decision decision;
-    decision.refusal = refusal;
-    decision.message = message;
-    decision.cause = cause;
-    return decision;
+    return {.refusal = refusal, .message = message, .cause = cause};
 }
 
 // Refuses an envelope because its destination is unknown or malformed.
@@ -72,9 +68,7 @@ Decision without_instance(const Destination& to) {
     if (!to.service->is_asked_by_http() || to.address.service.starts_with('?')) {
         return refused(Refusal::no_instance, why_no_instance(to));
     }
-    Decision decision;
-    decision.outcome = Outcome::asked;
-    return decision;
+    return {.outcome = Outcome::asked};
 }
 
 // An instance behind a suspect link is the last resort.
@@ -89,14 +83,6 @@ void leave_out_suspect(std::vector<services::Candidate>& candidates) {
     }
 }
 
-Decision delivered(TerminalId terminal, std::uint8_t turns) {
-    Decision decision;
-    decision.outcome = Outcome::delivered;
-    decision.terminal = terminal;
-    decision.turns = turns;
-    return decision;
-}
-
 }  // namespace
 
 Decision Decider::at_first(const Destination& to, std::string_view text) const {
@@ -107,9 +93,7 @@ Decision Decider::at_first(const Destination& to, std::string_view text) const {
         if (to.service->reachable.empty()) {
             return refused(Refusal::no_instance, why_no_instance(to));
         }
-        Decision decision;
-        decision.outcome = Outcome::copied;
-        return decision;
+        return {.outcome = Outcome::copied};
     }
     if (to.address.machine.empty()) {
         if (to.address.service.size() != text.size()) {
@@ -118,12 +102,12 @@ Decision Decider::at_first(const Destination& to, std::string_view text) const {
         if (!envelope::reserved_name(to.address.service)) {
             return among_machines(to, text, false, 0);
         }
-        Decision decision = here(to, text, false, 0);
+        Decision decision = here(to, text);
         decision.machine = &table_.self();
         return decision;
     }
-    Decision decision = to.machine != nullptr && to.machine->self ? here(to, text, false, 0)
-                                                                  : on_the_way(to.machine, text);
+    Decision decision =
+        to.machine != nullptr && to.machine->self ? here(to, text) : on_the_way(to.machine, text);
     decision.machine = to.machine;
     return decision;
 }
@@ -294,16 +278,9 @@ Decision Decider::on_the_way(const MachineEntry* machine, std::string_view text)
         if (machine == nullptr || !machine->awaited) {
             return unknown(text, not_reached, base::cause::unreachable);
         }
-        Decision decision;
-        decision.outcome = Outcome::waits;
-        decision.machine = machine;
-        return decision;
+        return {.outcome = Outcome::waits, .machine = machine};
     }
-    Decision decision;
-    decision.outcome = Outcome::forwarded;
-    decision.machine = machine;
-    decision.link = machine->next;
-    return decision;
+    return {.outcome = Outcome::forwarded, .link = machine->next, .machine = machine};
 }
 
 Decision Decider::here(const Destination& to, std::string_view text, bool may_rebind,
@@ -313,7 +290,7 @@ Decision Decider::here(const Destination& to, std::string_view text, bool may_re
     if (service != nullptr && needs_candidates(to) && !service->here.empty()) {
         Pick pick;
         if (const TerminalId terminal = by_policy_here(to, pick)) {
-            Decision decision = delivered(terminal, turns);
+            Decision decision = delivery_to(terminal, turns);
             decision.pick_here = pick;
             return decision;
         }
@@ -326,24 +303,22 @@ Decision Decider::here(const Destination& to, std::string_view text, bool may_re
             const Connection* taker = connections_.find(terminal);
             if (taker != nullptr && taker->terminal.up()) {
                 if (!backpressure_.congested(terminal, service->name) && !taker->unhealthy) {
-                    return delivered(terminal, std::max(turns, std::uint8_t{1}));
+                    return delivery_to(terminal, std::max(turns, std::uint8_t{1}));
                 }
                 second_best = second_best != 0 ? second_best : terminal;
             }
         }
         if (second_best != 0) {
-            return delivered(second_best, std::max(turns, std::uint8_t{1}));
+            return delivery_to(second_best, std::max(turns, std::uint8_t{1}));
         }
         turns = std::max(turns, std::uint8_t{1});
     }
     if (name == "router" || name == "echo") {
-        Decision decision;
-        decision.outcome = name == "router" ? Outcome::router : Outcome::echo;
-        return decision;
+        return {.outcome = name == "router" ? Outcome::router : Outcome::echo};
     }
     if (name.starts_with(envelope::client_prefix)) {
         const Connection* taker = connections_.find_client(name);
-        return taker != nullptr ? delivered(taker->terminal.id(), 0)
+        return taker != nullptr ? delivery_to(taker->terminal.id(), 0)
                                 : refused(Refusal::no_route, "that connection is gone",
                                           base::cause::caller_gone);
     }

@@ -1,5 +1,5 @@
 // Decision: where an envelope or a byte stream goes from here, or why it is refused. Decider makes
-// the decision and changes nothing. Forwarder carries it out, and the request `explain` shows it. So
+// the decision and changes nothing. Binder carries it out, and the request `explain` shows it. So
 // `explain` says what really happens.
 #pragma once
 
@@ -32,18 +32,23 @@ struct Decision {
     std::uint8_t turns = 0;                 // how much to add to the service's `turn`
     Refusal refusal = Refusal::no_route;
     std::uint32_t offer = 0;  // for `connected`: its index in the service's offers
-    std::string_view message;
+    std::string_view message{};
     const char* cause = "";  // see base/cause.h
     // The instance among those of the mesh, and among those here. The policy `nearest` has neither.
     Pick pick{};
     Pick pick_here{};
 
+    bool leads_on() const { return outcome == Outcome::delivered || outcome == Outcome::forwarded; }
     // The first of these two; nullptr if there is none.
     const services::Candidate* chosen() const {
         const Pick& first = pick.chooser != nullptr ? pick : pick_here;
         return first.chooser != nullptr ? &first.among[first.chosen] : nullptr;
     }
 };
+
+inline Decision delivery_to(TerminalId terminal, std::uint8_t turns = 0) {
+    return {.outcome = Decision::Outcome::delivered, .terminal = terminal, .turns = turns};
+}
 
 class Decider {
 public:
@@ -78,8 +83,8 @@ public:
 
     // Decides at the machine that the envelope is bound to. With `may_rebind`, the envelope may go
     // to another machine if no instance is up here.
-    Decision here(const Destination& to, std::string_view text, bool may_rebind,
-                  std::uint8_t turns) const;
+    Decision here(const Destination& to, std::string_view text, bool may_rebind = false,
+                  std::uint8_t turns = 0) const;
 
     // Chooses the instance for a byte stream, among those with an address that take `what`. Those
     // that were `tried` are left out: their numbers are Offer::Reach::id.

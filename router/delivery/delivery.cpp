@@ -31,27 +31,6 @@ std::uint64_t StoredDelivery::unreceived() const {
     return count;
 }
 
-Delivery::Delivery(const Options& options, ConnectionTable& connections,
-                   const Destinations& destinations, const Availability& availability,
-                   const RequestLog& requests, Counters& counters, Discards& discards,
-                   DeliveryOutlet& outlet)
-    : options_(options),
-      connections_(connections),
-      table_(destinations.table()),
-      availability_(availability),
-      counters_(counters),
-      discards_(discards),
-      outlet_(outlet),
-      lanes_(options, connections, table_, availability, counters, outlet),
-      outflows_(options, destinations, availability, requests, counters, lanes_, outlet, *this),
-      inflows_(options, connections, table_, availability,
-               std::bind_front(&Delivery::send_receipt, this)) {}
-
-void Delivery::start(std::uint64_t secret, base::Instant now) {
-    outflows_.seed(secret);
-    inflows_.on_started(now);
-}
-
 // --- Fates
 
 // A hairpin has run if its answer fails, whatever the answer's error says.
@@ -84,22 +63,16 @@ void Delivery::on_settled(const Outflow& flow, const ReportTo& report_to, const 
     }
     const Lane& lane = *flow.lane;
     const bool is_sender_told = report_to.kind == ReportTo::Kind::sender;
-    counters_.failed += flow.has_messages ? 1 : 0;
+    of_.counters.failed += flow.has_messages ? 1 : 0;
     if (is_sender_told && !reports_.knows(report_to.party)) {
-        outlet_.refuser().record().log().note(refusal_of(fate.error->code), lane.destination,
-                                              lane.source, {},
-                                              {fate.error->message, fate.error->cause}, now);
+        of_.outlet.refuser().record().log().note(refusal_of(fate.error->code), lane.destination,
+                                                 lane.source, {},
+                                                 {fate.error->message, fate.error->cause}, now);
     }
     if ((fate.kind == Fate::Kind::refused || !flow.has_messages) && message != nullptr) {
-        outlet_.refuser().send_error(*message, *fate.error, is_sender_told, now);
+        of_.outlet.refuser().send_error(*message, *fate.error, is_sender_told, now);
     } else if (!is_sender_told && (message == nullptr || message->view.error.empty())) {
         discards_.notify(lane.source, lane.destination, *fate.error, now);
-    }
-}
-
-void Delivery::on_forgotten(const Outflow& flow) {
-    if (flow.is_local) {
-        inflows_.forget(flow.id);
     }
 }
 
@@ -128,7 +101,7 @@ bool Delivery::absorbs(const Transit& transit, Refusal refusal, std::string_view
             .fates = {
                 {tagged->tag.number, 1, Fate::Kind::refused,
                  envelope::shared_error(
-                     {std::string(refusal_code(refusal)), std::string(why), options_.machine,
+                     {std::string(refusal_code(refusal)), std::string(why), of_.options.machine,
                       std::string(transit.view.destination.substr(0, envelope::max_address))})}}};
         send_notice(transit.view.source, bounce, transit.trust == Trust::tunnel, transit.from, now);
     }
@@ -163,14 +136,14 @@ Delivery::Told Delivery::on_refused(const Transit& message, Refusal refusal,
                                     const envelope::ErrorFields& error, base::Instant now) {
     const ReportTo& to = message.delivery.report_to;
     const envelope::Address service{envelope::split_address(message.view.destination).service,
-                                    options_.machine};
+                                    of_.options.machine};
     // A breaker or a rule refuses only this message, unless it would then be overtaken elsewhere.
-    const bool is_final = availability_.has_instance(service) &&
+    const bool is_final = of_.availability.has_instance(service) &&
                           (message.sort != Sort::message ||
-                           !table_.service(service.service)->is_on_several_machines());
+                           !of_.table.service(service.service)->is_on_several_machines());
     if (to.kind == ReportTo::Kind::flow && !is_final &&
         (refusal == Refusal::no_instance || refusal == Refusal::no_route)) {
-        inflows_.refuse_rest(to.party, error, availability_.is_returning(service, now), now);
+        inflows_.refuse_rest(to.party, error, of_.availability.is_returning(service, now), now);
         return Told::everybody;
     }
     // The farm sends the error of a job itself.
@@ -198,7 +171,8 @@ void Delivery::suggest_wait(const Transit& call, envelope::ErrorFields& error) c
     constexpr std::string_view advice = ". With the option `wait`, calls wait for the service";
     const std::string_view service = envelope::split_address(call.view.destination).service;
     if (call.trust == Trust::local && !call.dry() && !call.view.destination.ends_with('*') &&
-        availability_.has_departed(service) && availability_.wait_of(service) == base::Duration{}) {
+        of_.availability.has_departed(service) &&
+        of_.availability.wait_of(service) == base::Duration{}) {
         // The state of a machine stays at the end.
         const std::size_t state =
             error.message.ends_with(')') ? error.message.rfind(" (") : std::string::npos;
@@ -218,42 +192,36 @@ void Delivery::send_notice(std::string_view source, const envelope::Receipt& rec
     const envelope::ErrorFields code{std::string(envelope::notice::receipt), {}, {}, {}};
     base::Bytes data;
     envelope::append_receipt(data, receipt);
-    envelope::EnvelopeFields fields;
-    fields.destination = destination;
-    fields.error = &code;
-    fields.data = data;
+    const envelope::EnvelopeFields fields{.destination = destination, .error = &code, .data = data};
     // A terminal's `announce` rule can hide a machine whose messages still come over that link.
-    const Connection* link = connections_.find(came_from);
+    const Connection* link = of_.connections.find(came_from);
     if (link != nullptr && link->neighbour != 0 && !is_protected &&
-        !availability_.is_reachable(machine)) {
-        outlet_.originate_over(link->neighbour, fields, now);
+        !of_.availability.is_reachable(machine)) {
+        of_.outlet.originate_over(link->neighbour, fields, now);
     } else {
-        outlet_.originate(fields, 0, now, is_protected);
+        of_.outlet.originate(fields, 0, now, is_protected);
     }
 }
 
 void Delivery::send_receipt(const Inflow& flow, const envelope::Receipt& receipt,
                             base::Instant now) {
     if (flow.is_local) {
-        outflows_.on_receipt(receipt, options_.machine, Trust::local, now);
+        outflows_.on_receipt(receipt, of_.options.machine, Trust::local, now);
     } else {
         send_notice(flow.source, receipt, flow.is_protected, flow.came_from, now);
     }
 }
 
 // A bounce from this router itself comes while Outflows sends, so it waits for the turn.
-void Delivery::on_receipt(const Transit& notice, base::Instant now) {
+bool Delivery::on_receipt(const Transit& notice, base::Instant now) {
     std::optional<envelope::Receipt> receipt = envelope::read_receipt(notice.view.data);
-    if (!receipt) {
-        if (Connection* link = connections_.find(notice.from)) {
-            ++link->terminal.counters().skipped;
-        }
-    } else if (notice.trust == Trust::local) {
+    if (receipt && notice.trust == Trust::local) {
         own_bounces_.push_back(std::move(*receipt));
-    } else {
+    } else if (receipt) {
         outflows_.on_receipt(*receipt, envelope::split_address(notice.view.source).machine,
                              notice.trust, now);
     }
+    return receipt.has_value();
 }
 
 // --- Programs
@@ -297,7 +265,7 @@ void Delivery::on_table_changed(base::Instant now) {
 void Delivery::turn(base::Instant now) {
     send_given_back(now);
     for (const envelope::Receipt& bounce : std::exchange(own_bounces_, {})) {
-        outflows_.on_receipt(bounce, options_.machine, Trust::local, now);
+        outflows_.on_receipt(bounce, of_.options.machine, Trust::local, now);
     }
     if (now >= inflows_.next_review()) {
         count_losses(inflows_.review(now), now);
@@ -334,7 +302,7 @@ void Delivery::stop(base::Instant now) {
 }
 
 StoredDelivery Delivery::store(base::Instant now) {
-    for (const envelope::FlowTag& tag : outlet_.take_unacknowledged()) {
+    for (const envelope::FlowTag& tag : of_.outlet.take_unacknowledged()) {
         outflows_.fail_unsent(tag, std::bind_front(&Lanes::has_living_sender, &lanes_), now);
     }
     inflows_.receipts().send_all(now);

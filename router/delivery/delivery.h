@@ -34,12 +34,12 @@ struct StoredDelivery {
 
 class Delivery final : public RefusalListener, private Outflows::Listener {
 public:
-    // All of these must outlive this object.
-    Delivery(const Options& options, ConnectionTable& connections, const Destinations& destinations,
-             const Availability& availability, const RequestLog& requests, Counters& counters,
-             Discards& discards, DeliveryOutlet& outlet);
+    Delivery(const DeliveryParts& parts, Discards& discards) : of_(parts), discards_(discards) {}
 
-    void start(std::uint64_t secret, base::Instant now);
+    void start(std::uint64_t secret, base::Instant now) {
+        outflows_.seed(secret);
+        inflows_.on_started(now);
+    }
 
     // True if the last router follows the envelope until its handler ends. A rerun needs that, too.
     static bool follows_handler(const envelope::EnvelopeView& view, const ServiceEntry& service) {
@@ -58,7 +58,14 @@ public:
     }
     std::uint64_t next_order() { return ++order_; }
 
-    // See Inflows::on_delivering(). The flow must have the copy already.
+    // Call it just before a call from another machine is queued. Returns the flag for its frame.
+    std::uint8_t on_arrived(Inflow& flow, const envelope::EnvelopeView& view, Connection& client,
+                            const ServiceEntry& service, base::Instant now) {
+        return follows_handler(view, service)
+                   ? inflows_.on_delivering(flow, client, service.name, wants_answer(view), now)
+                   : inflows_.on_passing(flow, now);
+    }
+    // The same for one from this machine. The flow must have the copy already.
     std::uint8_t on_delivering_here(const Outflow& flow, Connection& client,
                                     const std::string& service, bool wants_answer,
                                     base::Instant now);
@@ -70,7 +77,7 @@ public:
     Told on_refused(const Transit& message, Refusal refusal, const envelope::ErrorFields& error,
                     base::Instant now) override;
     void suggest_wait(const Transit& call, envelope::ErrorFields& error) const override;
-    void on_receipt(const Transit& notice, base::Instant now);
+    bool on_receipt(const Transit& notice, base::Instant now);  // false if it is malformed
 
     bool on_connected(const Connection& client) { return reports_.on_connected(client); }
     void on_progress(const Connection& client, const envelope::Progress& progress,
@@ -114,24 +121,20 @@ public:
 private:
     void on_settled(const Outflow& flow, const ReportTo& report_to, const envelope::Fate& fate,
                     const Transit* message, base::Instant now) override;
-    void on_forgotten(const Outflow& flow) override;
+    void forget_local(FlowId id) override { inflows_.forget(id); }
     void send_receipt(const Inflow& flow, const envelope::Receipt& receipt, base::Instant now);
     void send_notice(std::string_view source, const envelope::Receipt& receipt, bool is_protected,
                      TerminalId came_from, base::Instant now);
     void send_given_back(base::Instant now);
     void count_losses(const std::vector<FlowReceivers::Loss>& losses, base::Instant now);
 
-    const Options& options_;
-    ConnectionTable& connections_;
-    const RouteTable& table_;
-    const Availability& availability_;
-    Counters& counters_;
+    DeliveryParts of_;
     Discards& discards_;
-    DeliveryOutlet& outlet_;
-    Lanes lanes_;
-    Outflows outflows_;
-    Inflows inflows_;
-    SenderReports reports_{connections_};
+    Lanes lanes_{of_};
+    Outflows outflows_{of_, lanes_, *this};
+    Inflows inflows_{of_.options, of_.connections, of_.table, of_.availability,
+                     std::bind_front(&Delivery::send_receipt, this)};
+    SenderReports reports_{of_.connections};
     std::vector<envelope::Receipt> own_bounces_;
     std::map<FlowId, std::pair<std::string, envelope::Receipt>> given_back_;  // with its source
     std::uint64_t order_ = 1;

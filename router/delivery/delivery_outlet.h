@@ -1,8 +1,10 @@
-// DeliveryOutlet: what flows need of the forwarding. Forwarder implements it.
+// DeliveryOutlet: what flows need of the forwarding. Binder implements it.
 #pragma once
 
 #include "envelope/flow.h"
+#include "router/calls/request_log.h"
 #include "router/decision/decision.h"
+#include "router/table/availability.h"
 #include "router/transit/transit.h"
 
 namespace jetway::router {
@@ -41,6 +43,18 @@ public:
                                 base::Instant now) = 0;
     virtual Backpressure& backpressure() = 0;
     virtual Refuser& refuser() = 0;
+};
+
+// What Delivery and the first router's classes borrow. All of it must outlive them.
+struct DeliveryParts {
+    const Options& options;
+    ConnectionTable& connections;
+    const Destinations& destinations;
+    const Availability& availability;
+    const RequestLog& requests;
+    Counters& counters;
+    DeliveryOutlet& outlet;
+    const RouteTable& table = destinations.table();
 };
 
 }  // namespace jetway::router

@@ -274,12 +274,13 @@ std::uint8_t Inflows::on_delivering(Inflow& flow, Connection& client, const std:
     return envelope::flag::settles;
 }
 
-void Inflows::on_passing(Inflow& flow, base::Instant now) {
+std::uint8_t Inflows::on_passing(Inflow& flow, base::Instant now) {
     flow.is_deciding = false;
     if (!flow.shares.empty() && !flow.is_shared) {
         mark_shared(flow, now);
     }
     receipts_.record_handled(flow, flow.next - 1, now);
+    return 0;
 }
 
 void Inflows::settle(envelope::FlowId id, const Fate& fate, base::Instant now) {

@@ -4,7 +4,7 @@
 // Promises: no number is delivered twice, also after its flow is forgotten. Only the first message can
 // begin a flow anew. If that is a router's copy, its first router is asked, and learns from the receipt
 // how far back this router remembers.
-// Left to others: Forwarder chooses the instance, and writes the message to it. FlowReceivers decides
+// Left to others: Deliverer chooses the instance, and writes the message to it. FlowReceivers decides
 // what has become of the message, and ReceiptSender tells the first router.
 #pragma once
 
@@ -57,7 +57,7 @@ public:
         ++latest_run_->count;
     }
     // The same for a request, whose program doesn't report on it.
-    void on_passing(Inflow& flow, base::Instant now);
+    std::uint8_t on_passing(Inflow& flow, base::Instant now);
     // For a message that no program has.
     void settle(envelope::FlowId id, const envelope::Fate& fate, base::Instant now);
     // No instance can take the latest message.

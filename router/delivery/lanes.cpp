@@ -41,18 +41,11 @@ bool is_blocked_at(const Lane& lane, const MachineEntry& machine) {
     });
 }
 
-bool leads_to_instance(const Decision& decision) {
-    return decision.outcome == Decision::Outcome::delivered ||
-           decision.outcome == Decision::Outcome::forwarded;
-}
-
 }  // namespace
 
 Transit transit_of(const ParkedMessage& parked) {
-    Transit transit;
-    transit.from = parked.from;
-    transit.flags = parked.message.flags;
-    transit.hops = parked.message.hops;
+    Transit transit{
+        .from = parked.from, .flags = parked.message.flags, .hops = parked.message.hops};
     transit.body = parked.body;
     transit.owner = &parked.owner;
     transit.arrived = parked.since;
@@ -97,7 +90,7 @@ void Lanes::erase_if_unused(Lane& lane) {
 bool Lanes::is_catching_up(std::string_view source, std::string_view destination) {
     const Lane* lane = find(source, destination);
     const auto is_uncertain = [this](const Outflow* flow) {
-        const MachineEntry* machine = table_.machine(flow->machine);
+        const MachineEntry* machine = of_.table.machine(flow->machine);
         return flow->is_in_doubt ||
                (flow->blocks() && (machine == nullptr || !machine->is_sound()));
     };
@@ -107,20 +100,21 @@ bool Lanes::is_catching_up(std::string_view source, std::string_view destination
 bool Lanes::has_living_sender(std::string_view source, const KeptMessage& message) const {
     const std::string_view name = envelope::split_address(source).service;
     return !message.report_to.is_set() && name.starts_with(envelope::client_prefix) &&
-           connections_.find_client(name) != nullptr;
+           of_.connections.find_client(name) != nullptr;
 }
 
 // Every sender waits with `wait`, and while the network or a router may be the cause.
 bool Lanes::may_await_successor(const Lane& lane, const Transit& message, base::Instant now) const {
     const auto is_uncertain = [this](const Outflow* flow) {
         return flow->has_unreceived() || flow->blocks() ||
-               !availability_.is_reachable(flow->machine);
+               !of_.availability.is_reachable(flow->machine);
     };
     const envelope::Address to = envelope::split_address(lane.destination);
     return now < lane.patient_until &&
            (!has_living_sender(lane.source, {.report_to = message.delivery.report_to}) ||
-            std::ranges::any_of(lane.flows, is_uncertain) || availability_.is_returning(to, now) ||
-            availability_.wait_of(to.service) > base::Duration{});
+            std::ranges::any_of(lane.flows, is_uncertain) ||
+            of_.availability.is_returning(to, now) ||
+            of_.availability.wait_of(to.service) > base::Duration{});
 }
 
 // --- Messages come
@@ -155,29 +149,30 @@ void Lanes::stop(Lane& lane, base::Instant now) {
         return view.source == lane.source && view.destination == lane.destination;
     };
     std::vector<ParkedMessage> queued;
-    for (WaitingQueue::Entry& entry : outlet_.take_queued(is_of_lane)) {
+    for (WaitingQueue::Entry& entry : of_.outlet.take_queued(is_of_lane)) {
         queued.push_back(parked_from(entry.transit, std::move(entry.body)));
     }
     insert(lane, std::move(queued));
 }
 
 void Lanes::put_back(Lane& lane, std::vector<ParkedMessage> messages, base::Instant now) {
-    counters_.returned += messages.size();
+    of_.counters.returned += messages.size();
     stop(lane, now);
     insert(lane, std::move(messages));
 }
 
 void Lanes::park(Lane& lane, Transit& message, base::Instant now) {
-    if (!message.hold.has_had_room && bytes_ + message.body.size() > 2 * options_.terminal.held) {
-        return outlet_.refuser().refuse(message, Refusal::overloaded,
-                                        "too many messages wait for an instance", now);
+    if (!message.hold.has_had_room &&
+        bytes_ + message.body.size() > 2 * of_.options.terminal.held) {
+        return of_.outlet.refuser().refuse(message, Refusal::overloaded,
+                                           "too many messages wait for an instance", now);
     }
     std::vector<ParkedMessage> one;
     one.push_back(parked_from(
         message, std::make_shared<base::Bytes>(message.body.begin(), message.body.end())));
     insert(lane, std::move(one));
-    if (lane.parked_bytes > options_.terminal.queue) {
-        outlet_.backpressure().hold_for(lane.hold, message, now);
+    if (lane.parked_bytes > of_.options.terminal.queue) {
+        of_.outlet.backpressure().hold_for(lane.hold, message, now);
     }
 }
 
@@ -229,10 +224,11 @@ bool Lanes::is_closed_to(const Lane& lane, const Transit& message, const Machine
     if (machine.name != lane.closed_by || !(is_patient || message.delivery.was_released)) {
         return false;
     }
-    const ServiceEntry* service = table_.service(envelope::split_address(lane.destination).service);
+    const ServiceEntry* service =
+        of_.table.service(envelope::split_address(lane.destination).service);
     return now < lane.retry_at || service == nullptr ||
            std::ranges::none_of(service->offers, [&](const Offer& offer) {
-               return offer.up() && &table_.machine_at(offer.machine) == &machine;
+               return offer.up() && &of_.table.machine_at(offer.machine) == &machine;
            });
 }
 
@@ -240,38 +236,38 @@ Lanes::Step Lanes::await_instance(Lane& lane, Transit& message, const Decision& 
                                   base::Instant now) {
     lane.lacks_instance = true;
     const bool is_awaited =
-        !availability_
+        !of_.availability
              .of(envelope::split_address(lane.destination), {.since = message.arrived}, now)
              .is_gone();
     if ((lane.patient_until != base::never && may_await_successor(lane, message, now)) ||
-        (is_awaited && leads_to_instance(decision))) {
+        (is_awaited && decision.leads_on())) {
         return Step::waits;
     }
     const ParkedMessage parked = take_first(lane);
     Transit last = transit_of(parked);
     if (parked.was_released && !is_awaited && lane.why_closed != nullptr) {
-        outlet_.refuser().refuse_for(last, *lane.why_closed, now);
+        of_.outlet.refuser().refuse_for(last, *lane.why_closed, now);
     } else {
-        outlet_.send_as(last, outlet_.choose(last, nullptr, now), now);
+        of_.outlet.send_as(last, of_.outlet.choose(last, nullptr, now), now);
     }
     return Step::done;
 }
 
 Lanes::Step Lanes::try_first(Lane& lane, base::Instant now) {
     Transit message = transit_of(lane.parked.front());
-    Decision decision = outlet_.choose(message, nullptr, now);
+    Decision decision = of_.outlet.choose(message, nullptr, now);
     const auto is_usable = [&] {
-        return leads_to_instance(decision) && !is_blocked_at(lane, *decision.machine) &&
+        return decision.leads_on() && !is_blocked_at(lane, *decision.machine) &&
                !is_closed_to(lane, message, *decision.machine, now);
     };
-    if (leads_to_instance(decision) && !is_usable()) {
+    if (decision.leads_on() && !is_usable()) {
         const Decision first = decision;
         const bool is_blocked = is_blocked_at(lane, *first.machine);
-        const ServiceEntry* service = table_.service(lane.destination);
+        const ServiceEntry* service = of_.table.service(lane.destination);
         const bool is_sticky =
             service != nullptr && service->policy->kind == services::Policy::Kind::sticky;
         if (first.bound && !(is_blocked && is_sticky)) {
-            decision = outlet_.choose(message, first.machine, now);
+            decision = of_.outlet.choose(message, first.machine, now);
         }
         if (!is_usable()) {
             return is_blocked ? Step::waits : await_instance(lane, message, first, now);
@@ -284,12 +280,12 @@ Lanes::Step Lanes::try_first(Lane& lane, base::Instant now) {
         return has_doubt ? Step::waits : await_instance(lane, message, decision, now);
     }
     lane.lacks_instance = false;
-    if (leads_to_instance(decision) && !outlet_.has_room(message, decision)) {
+    if (decision.leads_on() && !of_.outlet.has_room(message, decision)) {
         return Step::waits_for_room;
     }
     const ParkedMessage parked = take_first(lane);
     message.owner = &parked.owner;
-    outlet_.send_as(message, decision, now);
+    of_.outlet.send_as(message, decision, now);
     return Step::done;
 }
 
@@ -312,10 +308,10 @@ void Lanes::drain(Lane& lane, base::Instant now) {
         step = try_first(lane, now);
     }
     draining_ = nullptr;
-    if (lane.hold.is_on() && lane.parked_bytes <= options_.terminal.queue / 2) {
-        outlet_.backpressure().end_hold(lane.hold, now);
+    if (lane.hold.is_on() && lane.parked_bytes <= of_.options.terminal.queue / 2) {
+        of_.outlet.backpressure().end_hold(lane.hold, now);
     } else if (lane.hold.is_on()) {
-        outlet_.backpressure().renew_hold(lane.hold, now);
+        of_.outlet.backpressure().renew_hold(lane.hold, now);
     }
     if (lane.parked.empty() && std::ranges::none_of(lane.flows, &Outflow::blocks)) {
         stopped_.erase({lane.source, lane.destination});
@@ -339,7 +335,7 @@ void Lanes::end_patience(std::string_view source, base::Instant now) {
          next != stopped_.end() && next->first.first == source;) {
         Lane& lane = *next++->second;
         // The next router of a machine that restarts has the service again.
-        if (availability_.awaits(envelope::split_address(lane.destination), now)) {
+        if (of_.availability.awaits(envelope::split_address(lane.destination), now)) {
             continue;
         }
         const base::Instant patient_until = lane.patient_until;
@@ -359,7 +355,7 @@ std::deque<ParkedMessage> Lanes::take_parked(Lane& lane, base::Instant now) {
         all.push_back(take_first(lane));
     }
     if (lane.hold.is_on()) {
-        outlet_.backpressure().end_hold(lane.hold, now);
+        of_.outlet.backpressure().end_hold(lane.hold, now);
     }
     return all;
 }
@@ -370,9 +366,9 @@ void Lanes::refuse_if(const std::function<bool(const ParkedMessage&)>& is_wanted
         std::vector<ParkedMessage> rest;
         for (ParkedMessage& parked : take_parked(*lane, now)) {
             if (is_wanted(parked)) {
-                outlet_.refuser().refuse(transit_of(parked), Refusal::no_instance,
-                                         "this router stopped before an instance could take it",
-                                         now);
+                of_.outlet.refuser().refuse(transit_of(parked), Refusal::no_instance,
+                                            "this router stopped before an instance could take it",
+                                            now);
             } else {
                 rest.push_back(std::move(parked));
             }

@@ -13,7 +13,6 @@
 
 #include "router/delivery/delivery_outlet.h"
 #include "router/delivery/outflow.h"
-#include "router/table/availability.h"
 
 namespace jetway::router {
 
@@ -23,15 +22,7 @@ KeptMessage kept_of(const Transit& transit, base::Instant now);
 
 class Lanes {
 public:
-    // All of these must outlive this object.
-    Lanes(const Options& options, ConnectionTable& connections, const RouteTable& table,
-          const Availability& availability, Counters& counters, DeliveryOutlet& outlet)
-        : options_(options),
-          connections_(connections),
-          table_(table),
-          availability_(availability),
-          counters_(counters),
-          outlet_(outlet) {}
+    explicit Lanes(const DeliveryParts& parts) : of_(parts) {}
 
     Lane* find(std::string_view source, std::string_view destination) {
         return latest_ != nullptr && base::is_same_text(latest_->source, source) &&
@@ -95,12 +86,7 @@ private:
     Step await_instance(Lane& lane, Transit& message, const Decision& decision, base::Instant now);
     void drain(Lane& lane, base::Instant now);
 
-    const Options& options_;
-    ConnectionTable& connections_;
-    const RouteTable& table_;
-    const Availability& availability_;
-    Counters& counters_;
-    DeliveryOutlet& outlet_;
+    DeliveryParts of_;
     std::map<Key, std::unique_ptr<Lane>> lanes_;
     std::map<Key, Lane*> stopped_;
     Lane* latest_ = nullptr;

@@ -97,7 +97,7 @@ Outflow& Outflows::add(Lane& lane, FlowId id, const std::string& machine, bool h
             .lane = &lane,
             .machine = machine,
             .has_messages = has_messages,
-            .is_local = machine == options_.machine};
+            .is_local = machine == of_.options.machine};
     flow.opened_at = flow.used_at = now;
     (has_messages ? lane.flows : lane.calls).push_back(&flow);
     due_ = std::min(due_, now + outflow_idle_time);
@@ -119,7 +119,7 @@ Outflow* Outflows::open(const Transit& message, const MachineEntry& machine, bas
             current(view.source, view.destination, machine, message.is_protected, is_message)) {
         // With nothing under way, a message to a departed service is a new call.
         if (!flow->sent.empty() || !flow->had_instance || !is_message ||
-            !availability_.has_departed(envelope::split_address(view.destination).service)) {
+            !of_.availability.has_departed(envelope::split_address(view.destination).service)) {
             return flow;
         }
         flow->is_closed = true;
@@ -131,29 +131,33 @@ Outflow* Outflows::open(const Transit& message, const MachineEntry& machine, bas
     FlowId id = 0;
     do {
         base::Bytes seed;
-        envelope::Packer(seed).number(secret_).number(options_.incarnation).number(++opened_);
-        id =
-            envelope::first_of_sha256(seed) << 16U |
-            static_cast<std::uint16_t>(machine.self ? options_.incarnation : machine.incarnation());
+        envelope::Packer(seed).number(secret_).number(of_.options.incarnation).number(++opened_);
+        id = envelope::first_of_sha256(seed) << 16U |
+             static_cast<std::uint16_t>(machine.self ? of_.options.incarnation
+                                                     : machine.incarnation());
     } while (flows_.contains(id));
     Outflow& flow =
         add(lanes_.find_or_add(view.source, view.destination), id, machine.name, is_message, now);
     flow.incarnation = machine.incarnation();
     flow.is_protected = message.is_protected;
-    const ServiceEntry* service = table_.service(envelope::split_address(view.destination).service);
+    const ServiceEntry* service =
+        of_.table.service(envelope::split_address(view.destination).service);
     flow.had_instance =
         envelope::split_address(view.destination).machine.empty() ||
         (service != nullptr && std::ranges::any_of(service->offers, [&](const Offer& offer) {
-             return offer.up() && &table_.machine_at(offer.machine) == &machine;
+             return offer.up() && &of_.table.machine_at(offer.machine) == &machine;
          }));
     return &flow;
 }
 
-void Outflows::begin_keeping(Outflow& flow, base::Instant now) {
-    flow.heard_at = flow.sound_at = flow.used_at = now;
-    flow.probes.on_first_message(now);
-    busy_.insert(flow.id);
-    due_ = std::min(due_, now + outflow_review_interval);
+std::size_t Outflows::begin_keeping(Outflow& flow, base::Instant now) {
+    if (flow.sent.empty()) {
+        flow.heard_at = flow.sound_at = flow.used_at = now;
+        flow.probes.on_first_message(now);
+        busy_.insert(flow.id);
+        due_ = std::min(due_, now + outflow_review_interval);
+    }
+    return flow.sent.bytes();
 }
 
 void Outflows::end_keeping(Outflow& flow, std::size_t bytes_before) {
@@ -161,13 +165,13 @@ void Outflows::end_keeping(Outflow& flow, std::size_t bytes_before) {
     if (flow.is_local) {
         flow.received = flow.sent.next() - 1;
     }
-    if (bytes_ > options_.terminal.held) {
+    if (bytes_ > of_.options.terminal.held) {
         drop_data(flow, flow.received);
     }
 }
 
 void Outflows::drop_data(Outflow& flow, FlowNumber last) {
-    for (bool has_dropped = true; has_dropped && bytes_ > options_.terminal.held;) {
+    for (bool has_dropped = true; has_dropped && bytes_ > of_.options.terminal.held;) {
         const std::size_t before = flow.sent.bytes();
         has_dropped = flow.sent.drop_oldest_data(last);
         bytes_ -= before - flow.sent.bytes();
@@ -176,10 +180,7 @@ void Outflows::drop_data(Outflow& flow, FlowNumber last) {
 
 void Outflows::keep(Outflow& flow, const KeptMessage& message, base::ByteView head,
                     base::ByteView rest, base::Instant now) {
-    if (flow.sent.empty()) {
-        begin_keeping(flow, now);
-    }
-    const std::size_t before = flow.sent.bytes();
+    const std::size_t before = begin_keeping(flow, now);
     flow.sent.add(message, head, rest);
     end_keeping(flow, before);
 }
@@ -187,10 +188,7 @@ void Outflows::keep(Outflow& flow, const KeptMessage& message, base::ByteView he
 void Outflows::keep_shared(Outflow& flow, const KeptMessage& message,
                            std::shared_ptr<base::Bytes> owner, std::size_t body_size,
                            base::Instant now) {
-    if (flow.sent.empty()) {
-        begin_keeping(flow, now);
-    }
-    const std::size_t before = flow.sent.bytes();
+    const std::size_t before = begin_keeping(flow, now);
     flow.sent.add_shared(message, std::move(owner), body_size);
     end_keeping(flow, before);
 }
@@ -234,7 +232,7 @@ void Outflows::settle(Outflow& flow, const Fate& fate, base::Instant now) {
              .message = is_release
                             ? "its instance has ended, and its copy had no room here (limits.held)"
                             : "its service has ended, and may have begun it",
-             .at = is_release ? options_.machine : flow.machine,
+             .at = is_release ? of_.options.machine : flow.machine,
              .destination = {},
              .is_not_run = is_release});
     }
@@ -282,7 +280,7 @@ bool Outflows::is_over(const ParkedMessage& call, base::Instant now) const {
     }
     return (view.timeout_at != 0 &&
             now >= call.message.since + std::chrono::milliseconds(view.timeout_ms)) ||
-           (!view.id.empty() && requests_.has_ended(view.answer_to(), view.id));
+           (!view.id.empty() && of_.requests.has_ended(view.answer_to(), view.id));
 }
 
 std::uint32_t Outflows::reruns_of(const Transit& message) const {
@@ -292,23 +290,24 @@ std::uint32_t Outflows::reruns_of(const Transit& message) const {
     if (message.sort == Sort::event || !message.view.stream.empty()) {
         return 0;
     }
-    const Destination to = destinations_.resolve(message.view.destination, &message.view);
-    return availability_.reruns_of(to.service != nullptr ? to.service->name : to.address.service);
+    const Destination to = of_.destinations.resolve(message.view.destination, &message.view);
+    return of_.availability.reruns_of(to.service != nullptr ? to.service->name
+                                                            : to.address.service);
 }
 
 // Returns false unless messages go back to their lane.
 bool Outflows::put_back_released(const Outflow& flow, const Release& release, base::Instant now) {
     std::vector<ParkedMessage> all = std::exchange(released_, {});
     if (flow.has_messages && !all.empty()) {
-        counters_.released += all.size();
+        of_.counters.released += all.size();
         lanes_.put_back(*flow.lane, std::move(all), now);
         return true;
     }
     for (ParkedMessage& parked : all) {
-        ++counters_.returned;
+        ++of_.counters.returned;
         shorten_timeout(parked, now);
         Transit call = transit_of(parked);
-        outlet_.bind_released(call, release, now);
+        of_.outlet.bind_released(call, release, now);
     }
     return false;
 }
@@ -317,7 +316,7 @@ bool Outflows::put_back_released(const Outflow& flow, const Release& release, ba
 void Outflows::fail(Outflow& flow, std::uint64_t first, std::uint64_t end, std::string why,
                     base::Instant now) {
     if (first < end) {
-        settle(flow, doubt(first, end, std::move(why), options_.machine), now);
+        settle(flow, doubt(first, end, std::move(why), of_.options.machine), now);
     }
     if (put_back_released(flow, {flow.machine, {}}, now)) {
         flow.lane->patient_until = now + Availability::worker_timeout;
@@ -381,15 +380,12 @@ void Outflows::abandon(Outflow& flow, const std::string& why, base::Instant now)
 void Outflows::on_bounce(Outflow& flow, const envelope::Receipt& bounce, base::Instant now) {
     for (const Fate& fate : bounce.fates) {
         if (fate.kind == Fate::Kind::refused && fate.first > flow.received && fate.count == 1) {
-            settle(flow, {fate.first, 1, fate.kind, envelope::shared_error([&] {
-                              envelope::ErrorFields error = *fate.error;
-                              error.is_not_run = false;
-                              if (fate.first <= flow.copied_to) {
-                                  Refuser::admit_copy(error);
-                              }
-                              return error;
-                          }())},
-                   now);
+            envelope::ErrorFields error = *fate.error;
+            error.is_not_run = false;
+            if (fate.first <= flow.copied_to) {
+                Refuser::admit_copy(error);
+            }
+            settle(flow, {fate.first, 1, fate.kind, envelope::shared_error(std::move(error))}, now);
         }
         const FlowNumber first =
             flow.sent.first_from(static_cast<FlowNumber>(std::clamp<std::uint64_t>(
@@ -400,7 +396,7 @@ void Outflows::on_bounce(Outflow& flow, const envelope::Receipt& bounce, base::I
             continue;
         }
         const envelope::SharedError why = envelope::shared_error(
-            {"no-route", "the machine can't be reached", options_.machine, {}});
+            {"no-route", "the machine can't be reached", of_.options.machine, {}});
         settle(flow, {first, UINT32_MAX, Fate::Kind::released}, now);
         cut(flow, now);
         if (Lane& lane = *flow.lane; put_back_released(flow, {flow.machine, why}, now)) {
@@ -484,7 +480,7 @@ void Outflows::on_copied(const envelope::FlowTag& tag) {
 void Outflows::on_table_changed(base::Instant now) {
     for (const FlowId id : busy_) {
         Outflow& flow = flows_.at(id);
-        const MachineEntry* machine = table_.machine(flow.machine);
+        const MachineEntry* machine = of_.table.machine(flow.machine);
         if (machine == nullptr || !machine->is_sound()) {
             due_ = flow.has_messages ? due_ : now;
         } else if (machine->catalog != nullptr && !flow.is_local &&
@@ -533,15 +529,12 @@ void Outflows::send_tagged(const Outflow& flow, const envelope::FlowTag& tag, ba
     tagged->reserve(envelope::FlowTag::size_max + body.size());
     base::append(*tagged, envelope::FlowPrefix(tag, body).bytes());
     base::append(*tagged, body);
-    Transit transit;
-    transit.origin = Origin::router;  // so it keeps its pin
-    transit.hops = hops;
-    transit.pin = flow.machine;
-    transit.arrived = now;
+    // As a relayed one, it keeps its pin.
+    Transit transit{.origin = Origin::router, .hops = hops, .pin = flow.machine, .arrived = now};
     transit.is_protected = flow.is_protected;
     transit.hold.has_had_room = true;
     transit.set_body(tagged);
-    outlet_.send_tagged(transit, now);
+    of_.outlet.send_tagged(transit, now);
 }
 
 void Outflows::send_probe(const Outflow& flow, FlowNumber number, envelope::Probe probe,
@@ -552,23 +545,23 @@ void Outflows::send_probe(const Outflow& flow, FlowNumber number, envelope::Prob
     probe.settled = flow.sent.first_from(1) - 1;
     envelope::append_probe(data, probe);
     const std::string own_address = envelope::make_address("router", flow.machine);
-    envelope::EnvelopeFields fields;
-    fields.source = flow.lane->source;
-    fields.destination = number != 0 ? probe_destination : std::string_view(own_address);
-    fields.error = &error;
-    fields.data = data;
+    const envelope::EnvelopeFields fields{
+        .source = flow.lane->source,
+        .destination = number != 0 ? probe_destination : std::string_view(own_address),
+        .error = &error,
+        .data = data};
     base::Bytes body;
     envelope::append_envelope(body, fields);
-    ++counters_.originated;
+    ++of_.counters.originated;
     send_tagged(flow, {flow.id, number, flow.round}, body, UINT8_MAX, now);
 }
 
 void Outflows::resend(Outflow& flow, base::Instant now) {
-    const MachineEntry* machine = table_.machine(flow.machine);
+    const MachineEntry* machine = of_.table.machine(flow.machine);
     const bool is_held =
-        outlet_.backpressure().held().find(
+        of_.outlet.backpressure().held().find(
             flow.machine, envelope::split_address(flow.lane->destination).service) != nullptr;
-    Decision way{.outcome = Decision::Outcome::forwarded, .machine = machine, .message = {}};
+    Decision way{.outcome = Decision::Outcome::forwarded, .machine = machine};
     if (machine == nullptr || !machine->reachable()) {
         return;
     }
@@ -577,8 +570,8 @@ void Outflows::resend(Outflow& flow, base::Instant now) {
     for (std::size_t bytes = 0; flow.resend_from < flow.sent.next();) {
         const FlowNumber number = flow.sent.first_from(flow.resend_from);
         if (number > flow.resend_from) {
-            if (is_held &&
-                outlet_.backpressure().held().keeps_for(flow.machine)) {  // it would overtake them
+            if (is_held && of_.outlet.backpressure().held().keeps_for(
+                               flow.machine)) {  // it would overtake them
                 break;
             }
             send_probe(flow, flow.resend_from, {.skipped = number - flow.resend_from}, now);
@@ -596,13 +589,13 @@ void Outflows::resend(Outflow& flow, base::Instant now) {
             settle(flow, {number}, now);
             continue;
         }
-        if (bytes >= resend_slice_bytes || !outlet_.has_room(transit_of(parked), way)) {
+        if (bytes >= resend_slice_bytes || !of_.outlet.has_room(transit_of(parked), way)) {
             break;
         }
         bytes += parked.body.size();
         ++flow.resend_from;
-        ++counters_.returned;
-        ++counters_.resent;
+        ++of_.counters.returned;
+        ++of_.counters.resent;
         envelope::FlowTag tag = next_tag(flow, parked.message.flags);
         tag.number = number;
         flow.copied_to = std::max(flow.copied_to, number);
@@ -628,7 +621,7 @@ void Outflows::probe_if_stalled(Outflow& flow, base::Instant now) {
     const bool is_due = reason == ProbeTimer::Reason::stall;
     const bool can_queue =
         is_due && awaits_arrival && flow.resend_from == 0 &&
-        outlet_.backpressure().held().find(
+        of_.outlet.backpressure().held().find(
             flow.machine, envelope::split_address(flow.lane->destination).service) == nullptr;
     if (can_queue) {
         send_probe(flow, flow.sent.next(), {.wants_history = true}, now);
@@ -649,7 +642,8 @@ void Outflows::rerun_elsewhere(Outflow& flow, FlowNumber first, base::Instant no
         Transit message = transit_of(parked);
         const std::uint32_t reruns = reruns_of(message);
         const Decision other =
-            reruns > 0 ? outlet_.choose(message, table_.machine(flow.machine), now) : Decision{};
+            reruns > 0 ? of_.outlet.choose(message, of_.table.machine(flow.machine), now)
+                       : Decision{};
         if (!other.bound || !other.machine->is_sound()) {
             break;
         }
@@ -662,7 +656,7 @@ void Outflows::rerun_elsewhere(Outflow& flow, FlowNumber first, base::Instant no
 }
 
 void Outflows::review(Outflow& flow, base::Instant now) {
-    const MachineEntry* machine = table_.machine(flow.machine);
+    const MachineEntry* machine = of_.table.machine(flow.machine);
     const bool is_sound = machine != nullptr && machine->is_sound();
     if (is_sound && now - flow.sound_at > 2 * outflow_review_interval) {  // so a probe is due
         flow.heard_at = now;
@@ -681,19 +675,19 @@ void Outflows::review(Outflow& flow, base::Instant now) {
     if (flow.sent.empty()) {
         return;
     }
-    const base::Duration loss_timeout = availability_.loss_timeout(nullptr);
+    const base::Duration loss_timeout = of_.availability.loss_timeout(nullptr);
     // Routes need some time after an outage. An event has no timeout, and its sender is told sooner.
     const base::Duration patience =
         !is_sound && (flow.has_messages || transit_of(oldest).view.timeout_at != 0)
-            ? availability_.flow_outage_of(flow.lane->destination) + outage_margin
+            ? of_.availability.flow_outage_of(flow.lane->destination) + outage_margin
             : loss_timeout;
     const Waiter waiter{.kind = Waiter::Kind::running_job,
                         .since = is_sound ? flow.heard_at : flow.sound_at,
                         .timeout = patience};
     const base::Duration away = now - flow.sound_at;
-    if (availability_.of({{}, flow.machine}, waiter, now).is_gone()) {
+    if (of_.availability.of({{}, flow.machine}, waiter, now).is_gone()) {
         abandon(flow,
-                availability_.machines().explain(
+                of_.availability.machines().explain(
                     is_sound ? "the router of " + flow.machine + " doesn't answer"
                              : "its machine is away",
                     flow.machine, now),
@@ -715,10 +709,11 @@ void Outflows::forget_idle(base::Duration idle_for, base::Instant now) {
         if (busy_.contains(flow.id) || (!was_vain && now - flow.used_at < idle_for)) {
             return false;
         }
-        listener_.on_forgotten(flow);
-        if (!flow.is_local && availability_.is_reachable(flow.machine) &&
-            (are_many ||
-             availability_.flow_outage_of(flow.lane->destination) > Availability::flow_outage)) {
+        if (flow.is_local) {
+            listener_.forget_local(flow.id);
+        } else if (of_.availability.is_reachable(flow.machine) &&
+                   (are_many || of_.availability.flow_outage_of(flow.lane->destination) >
+                                    Availability::flow_outage)) {
             send_probe(flow, 0, {.is_last = true}, now);
         }
         std::erase(flow.has_messages ? flow.lane->flows : flow.lane->calls, &flow);
@@ -762,7 +757,7 @@ void Outflows::turn(base::Instant now) {
 bool Outflows::has_messages_under_way() const {
     return std::ranges::any_of(busy_, [this](FlowId id) {
         const Outflow& flow = flows_.at(id);
-        return flow.has_unreceived() && availability_.is_reachable(flow.machine);
+        return flow.has_unreceived() && of_.availability.is_reachable(flow.machine);
     });
 }
 
@@ -799,20 +794,15 @@ std::vector<StoredLane> Outflows::store(base::Instant now) {
         std::vector<StoredLane::Flow> stored;
         for (const Outflow* flow : flows) {
             const SentMessages& sent = flow->sent;
+            if (sent.empty() && flow->is_local) {
+                listener_.forget_local(flow->id);
+            }
             if (sent.empty()) {
-                listener_.on_forgotten(*flow);
                 continue;
             }
-            stored.push_back({flow->id,
-                              flow->machine,
-                              flow->incarnation,
-                              flow->is_protected,
-                              flow->is_closed,
-                              sent.next(),
-                              flow->received,
-                              flow->round,
-                              {},
-                              flow->is_cut});
+            stored.push_back({flow->id, flow->machine, flow->incarnation, flow->is_protected,
+                              flow->is_closed, sent.next(), flow->received, flow->round});
+            stored.back().is_cut = flow->is_cut;
             for (FlowNumber n = sent.first_from(1); n < sent.next(); n = sent.first_from(n + 1)) {
                 if (ParkedMessage one = parked_of(*flow, sent.at(n)); !is_over(one, now)) {
                     one.message.since -= now - base::Instant{};
@@ -828,7 +818,7 @@ std::vector<StoredLane> Outflows::store(base::Instant now) {
         StoredLane stored{
             lane.source, lane.destination, store_flows(lane.flows), {}, store_flows(lane.calls)};
         for (const ParkedMessage& parked : lanes_.take_parked(lane, now)) {
-            ++counters_.handed_over;
+            ++of_.counters.handed_over;
             stored.parked.push_back(
                 {parked.message, 0, copy_of(parked.owner, parked.body), parked.is_protected});
         }

@@ -20,7 +20,6 @@
 #include <functional>
 #include <map>
 
-#include "router/calls/request_log.h"
 #include "router/delivery/lanes.h"
 
 namespace jetway::router {
@@ -64,21 +63,11 @@ public:
         virtual void on_settled(const Outflow& flow, const ReportTo& report_to,
                                 const envelope::Fate& fate, const Transit* message,
                                 base::Instant now) = 0;
-        virtual void on_forgotten(const Outflow& flow) = 0;
+        virtual void forget_local(FlowId id) = 0;  // a flow to this machine has ended
     };
 
-    // All of these must outlive this object.
-    Outflows(const Options& options, const Destinations& destinations,
-             const Availability& availability, const RequestLog& requests, Counters& counters,
-             Lanes& lanes, DeliveryOutlet& outlet, Listener& listener)
-        : options_(options),
-          destinations_(destinations),
-          availability_(availability),
-          requests_(requests),
-          counters_(counters),
-          lanes_(lanes),
-          outlet_(outlet),
-          listener_(listener) {}
+    Outflows(const DeliveryParts& parts, Lanes& lanes, Listener& listener)
+        : of_(parts), lanes_(lanes), listener_(listener) {}
 
     void seed(std::uint64_t secret) { secret_ = secret; }
 
@@ -125,11 +114,11 @@ public:
 private:
     // A low limits.held must not refuse a burst that fits into the receiver's backlog.
     std::size_t bytes_max() const {
-        return std::max(2 * options_.terminal.held, std::size_t{128} << 20U);
+        return std::max(2 * of_.options.terminal.held, std::size_t{128} << 20U);
     }
     Outflow& add(Lane& lane, FlowId id, const std::string& machine, bool has_messages,
                  base::Instant now);
-    void begin_keeping(Outflow& flow, base::Instant now);
+    std::size_t begin_keeping(Outflow& flow, base::Instant now);  // returns the flow's bytes
     void end_keeping(Outflow& flow, std::size_t bytes_before);
     void drop_data(Outflow& flow, FlowNumber last);
     void settle(Outflow& flow, const envelope::Fate& fate, base::Instant now);
@@ -157,14 +146,8 @@ private:
                       base::Duration age, base::Instant now);
     void forget_idle(base::Duration idle_for, base::Instant now);
 
-    const Options& options_;
-    const Destinations& destinations_;
-    const RouteTable& table_ = destinations_.table();
-    const Availability& availability_;
-    const RequestLog& requests_;
-    Counters& counters_;
+    DeliveryParts of_;
     Lanes& lanes_;
-    DeliveryOutlet& outlet_;
     Listener& listener_;
     std::map<FlowId, Outflow> flows_;
     std::set<FlowId> busy_;  // those with unsettled messages, and some that had them lately

@@ -256,12 +256,9 @@ void DirectPaths::send(const std::string& machine, const DirectNotice& notice) {
     const base::Bytes data = envelope::write_direct_notice(notice);
     const envelope::ErrorFields error{
         std::string(DirectNotice::error_code), {}, of_.shared.options.machine, {}};
-    envelope::EnvelopeFields fields;
-    fields.destination = router;
-    fields.error = &error;
-    fields.data = data;
+    const envelope::EnvelopeFields fields{.destination = router, .error = &error, .data = data};
     of_.refresh_table();
-    of_.forwarding.originate(fields, 0, of_.now);
+    of_.forwarding.binder.originate(fields, 0, of_.now, false);
 }
 
 void DirectPaths::on_phase(const Neighbour& link, DirectLinks::Phase phase) {
@@ -282,13 +279,13 @@ void DirectPaths::on_phase(const Neighbour& link, DirectLinks::Phase phase) {
 void DirectPaths::on_suspended(Neighbour& link) {
     of_.table.set_direct(link.machine, {});
     last_paths_.suspend(link, of_.now);
-    of_.forwarding.forwarder().take_back_all(link, of_.refresh_table, of_.now);
+    of_.forwarding.forwarder.take_back_all(link, of_.refresh_table, of_.now);
 }
 
 void DirectPaths::on_silent(Neighbour& link) {
     if (link.kept_bytes() > 0) {
         of_.refresh_table();
-        of_.forwarding.forwarder().reroute(link, of_.now);
+        of_.forwarding.forwarder.reroute(link, of_.now);
     }
 }
 
@@ -315,7 +312,7 @@ void DirectPaths::on_down(Neighbour link, DirectLinks::Ending ending, const std:
     of_.records.on_link_down(link.id);
     last_paths_.remove(link, of_.now);
     resend_streams(link);
-    of_.forwarding.forwarder().on_link_down(link, of_.refresh_table, of_.now);
+    of_.forwarding.forwarder.on_link_down(link, of_.refresh_table, of_.now);
     streams_.on_link_down(link.machine);
 }
 

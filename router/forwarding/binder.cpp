@@ -11,8 +11,14 @@ namespace jetway::router {
 
 namespace flag = envelope::flag;
 
-[[gnu::always_inline]] inline void Binder::from_service(Connection& from, Transit& transit,
-                                                        base::Instant now) {
+void Binder::receive(Connection& from, Transit& transit, const envelope::Frame& frame,
+                     base::Instant now) {
+    from.forwarding.last_envelope = now;
+    transit.has_headroom = frame.has_headroom;
+    transit.flags &= flag::trace;  // only routers may set the other flags
+    transit.hops = frame.hops == 0 ? of_.options.hop_limit : frame.hops;
+    ReportTo& report_to = transit.delivery.report_to;
+    report_to = Delivery::sender_of(from, frame.flags, from.forwarding.envelopes_in);
     if (transit.parse() != nullptr && !repair_or_refuse(transit, now)) {
         return;
     }
@@ -48,7 +54,6 @@ namespace flag = envelope::flag;
         begin_span(of_.calls.tracer(), transit, &from.forwarding, of_.options.terminal.max_frame,
                    sampled, now);
     }
-    ReportTo& report_to = transit.delivery.report_to;
     mark(transit, sort_of(transit.view, report_to.is_set()));
     if (report_to.is_set() &&
         (transit.job.role != JobRole::none || transit.view.destination.ends_with('*'))) {
@@ -59,29 +64,15 @@ namespace flag = envelope::flag;
     }
 }
 
-void Binder::receive(Connection& from, Transit& transit, const envelope::Frame& frame,
-                     base::Instant now) {
-    from.forwarding.last_envelope = now;
-    transit.has_headroom = frame.has_headroom;
-    transit.flags &= flag::trace;  // only routers may set the other flags
-    transit.hops = frame.hops == 0 ? of_.options.hop_limit : frame.hops;
-    transit.delivery.report_to =
-        Delivery::sender_of(from, frame.flags, from.forwarding.envelopes_in);
-    from_service(from, transit, now);
-}
-
 // Refuses the envelope if something is wrong with it. Returns true if nothing is.
 bool Binder::pass(Transit& transit, const std::optional<AddressCheck::Wrong>& wrong,
                   base::Instant now) {
-    if (wrong) {
-        of_.refuser.refuse(transit, wrong->refusal, wrong->why, now, wrong->cause);
-        if (transit.origin == Origin::service && !transit.view.in_reply_to.empty()) {
-            const std::string service(envelope::split_address(transit.view.source).service);
-            if (!of_.calls.farm().on_forbidden_answer(transit, wrong->why, now) &&
-                !of_.options.access.may_offer(service, of_.options.machine) &&
-                of_.attachments.names(transit.from).contains(service)) {
-                replace_answer(*of_.connections.find(transit.from), transit, now);
-            }
+    if (!of_.clearance.pass(transit, wrong, now) && !transit.view.in_reply_to.empty()) {
+        const std::string service(envelope::split_address(transit.view.source).service);
+        if (!of_.calls.farm().on_forbidden_answer(transit, wrong->why, now) &&
+            !of_.options.access.may_offer(service, of_.options.machine) &&
+            of_.attachments.names(transit.from).contains(service)) {
+            replace_answer(*of_.connections.find(transit.from), transit, now);
         }
     }
     return !wrong;
@@ -96,8 +87,7 @@ void Binder::replace_answer(Connection& from, const Transit& answer, base::Insta
         client == nullptr
             ? of_.access.may_answer(answer, answer.view.destination)
             : of_.access.may_fail(answer, answer.view.destination, answer.view.in_reply_to) ||
-                  of_.access.is_from_former_provider(
-                      answer, {.terminal = client->terminal.id(), .message = {}});
+                  of_.access.is_from_former_provider(answer, {.terminal = client->terminal.id()});
     if (may_fail && (from.rules == nullptr || !of_.addresses.check_destination(from, answer))) {
         from.forwarding.work.on_answer();
         of_.calls.on_offer_removed(answer.view, of_.options.machine, now);
@@ -132,31 +122,30 @@ void Binder::mark(Transit& transit, Sort sort) {
     }
 }
 
-void Binder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now,
-                       bool is_protected) {
-    const std::string own_address = fields.source.empty()
-                                        ? envelope::make_address("router", of_.options.machine)
-                                        : std::string();
-    if (fields.source.empty()) {
-        fields.source = own_address;
-    }
-    auto body = std::make_shared<base::Bytes>();
+Transit Binder::own_transit(envelope::EnvelopeFields fields, std::shared_ptr<base::Bytes>& body,
+                            base::Instant now) {
+    const std::string own_address = envelope::make_address("router", of_.options.machine);
+    fields.source = fields.source.empty() ? own_address : fields.source;
+    body = std::make_shared<base::Bytes>();
     envelope::append_envelope(*body, fields);
     ++of_.counters.originated;
-    Transit transit;
-    transit.origin = Origin::self;
+    return {.origin = Origin::self, .body = *body, .owner = &body, .arrived = now};
+}
+
+void Binder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now,
+                       bool is_protected) {
+    std::shared_ptr<base::Bytes> body;
+    Transit transit = own_transit(fields, body, now);
     transit.flags = flags;
     // The other machine may have a higher hop limit.
     const bool must_get_back =
         fields.error != nullptr && (fields.error->code == envelope::notice::pool_too_far ||
                                     fields.error->code == envelope::notice::receipt);
     transit.hops = must_get_back ? std::uint8_t{UINT8_MAX} : of_.options.hop_limit;
-    transit.body = *body;
-    transit.owner = &body;
-    transit.arrived = now;
-    transit.is_protected =
-        is_protected || (!transit.dry() && of_.access.own_callers().contains(fields.destination) &&
-                         envelope::split_address(fields.source).machine == of_.options.machine);
+    const bool is_ours = fields.source.empty() ||
+                         envelope::split_address(fields.source).machine == of_.options.machine;
+    transit.is_protected = is_protected || (is_ours && !transit.dry() &&
+                                            of_.access.own_callers().contains(fields.destination));
     if (!of_.clearance.parse(transit, now)) {
         return;
     }
@@ -170,8 +159,7 @@ void Binder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, base
     }
     // An error waits for no successor. One without `inReplyTo` is for no handler.
     if (const Sort sort = sort_of(transit.view, false);
-        sort != Sort::other && !is_for_no_handler(transit.view) &&
-        envelope::split_address(fields.source).machine == of_.options.machine) {
+        sort != Sort::other && !is_for_no_handler(transit.view) && is_ours) {
         mark(transit, fields.error != nullptr ? Sort::request : sort);
     }
     bind(transit, now);
@@ -195,19 +183,18 @@ void Binder::bind(Transit& transit, base::Instant now) {
     if (!to.address.machine.empty()) {
         transit.pin = to.address.machine;
         if (to.machine != nullptr && to.machine->stopping && to.service != nullptr &&
-            of_.waiting.wait_for_return(transit, Refusal::no_instance, now)) {
+            of_.waits.wait_for_return(transit, Refusal::no_instance, now)) {
             return;
         }
     }
     if (to.service != nullptr && to.service->http && transit.job.role == JobRole::none &&
         is_query(transit.view) &&
         machine_for_query(of_.table(), transit.view.destination) != nullptr) {
-        Decision by_http;
-        by_http.outcome = Decision::Outcome::asked;
-        carry_out(transit, to, by_http, now);
+        carry_out(transit, to, {.outcome = Decision::Outcome::asked}, now);
     } else if (!of_.delivery.lanes().is_clear() && wait_behind_messages(transit, decision, now)) {
         return;
-    } else if (transit.view.id.empty() || !of_.offer_to_farm(transit, to, decision, now)) {
+    } else if (transit.view.id.empty() ||
+               !of_.clearance.offer_to_farm(transit, to, decision, now)) {
         carry_out(transit, to, decision, now);
     }
 }
@@ -215,9 +202,7 @@ void Binder::bind(Transit& transit, base::Instant now) {
 // Programs confirm their messages with a request, so that must not overtake them after a restart.
 bool Binder::wait_behind_messages(Transit& transit, const Decision& decision, base::Instant now) {
     const envelope::EnvelopeView& view = transit.view;
-    const bool can_go = decision.outcome == Decision::Outcome::delivered ||
-                        decision.outcome == Decision::Outcome::forwarded;
-    if (!can_go || transit.delivery.order != 0 || transit.delivery.was_released ||
+    if (!decision.leads_on() || transit.delivery.order != 0 || transit.delivery.was_released ||
         transit.origin != Origin::service || transit.is_job() ||
         !of_.delivery.lanes().is_catching_up(view.source, view.destination) ||
         of_.availability.pool_policy(envelope::split_address(view.destination).service) !=
@@ -231,16 +216,9 @@ bool Binder::wait_behind_messages(Transit& transit, const Decision& decision, ba
     return of_.route_wait.add(transit, now) == RouteWait::Added::waits;
 }
 
-Decision Binder::decide(std::string_view destination, base::Instant now,
-                        const envelope::EnvelopeView* envelope) const {
-    return decide_at_first(of_.destinations.resolve(destination, envelope), destination, envelope,
-                           now);
-}
-
 // An event also goes to listeners that aren't up at this moment.
-inline Decision Binder::decide_at_first(const Destination& to, std::string_view text,
-                                        const envelope::EnvelopeView* envelope,
-                                        base::Instant now) const {
+Decision Binder::decide_at_first(const Destination& to, std::string_view text,
+                                 const envelope::EnvelopeView* envelope, base::Instant now) const {
     Decision decision =
         Decider(of_.table(), of_.connections, of_.backpressure, envelope, now).at_first(to, text);
     if (decision.outcome == Decision::Outcome::refused && to.address.everywhere() &&
@@ -282,7 +260,7 @@ void Binder::send_copy(Transit& copy, const Destination& to, base::Instant now) 
     const std::string_view text = copy.view.destination;
     const bool is_here = copy.pin == of_.options.machine;
     const Decision decision =
-        is_here ? of_.decider(copy.view, now).here(to, text, false, 0)
+        is_here ? of_.decider(copy.view, now).here(to, text)
                 : of_.decider(copy.view, now).on_the_way(of_.table().machine(copy.pin), text);
     if (to.address.every_instance() && is_here) {
         deliverer_.copy_to_instances(copy, to, decision, now);
@@ -344,11 +322,11 @@ bool Binder::awaits_instance(Transit& call, const Destination& to, const Release
         call.expires = std::min(now + Availability::restart_timeout,
                                 Availability::just_before_timeout(call.view, now));
     }
-    if (of_.waiting.wait_for_return(call, Refusal::no_instance, now)) {
+    if (of_.waits.wait_for_return(call, Refusal::no_instance, now)) {
         return true;
     }
     if (call.expires != base::never && call.expires > now) {
-        of_.waiting.wait_for_route(call, now);
+        of_.waits.wait_for_route(call, now);
     } else if (release.why != nullptr) {
         of_.refuser.refuse_for(call, *release.why, now);
     } else {
@@ -366,7 +344,7 @@ void Binder::send_as(Transit& message, const Decision& decision, base::Instant n
     const Destination to = of_.find(message);
     message.pin = to.address.machine;
     of_.end_wait(message.arrived, now, [&] {
-        if (!of_.offer_to_farm(message, to, decision, now)) {
+        if (!of_.clearance.offer_to_farm(message, to, decision, now)) {
             carry_out(message, to, decision, now);
         }
     });
@@ -391,23 +369,12 @@ bool Binder::has_room(const Transit& message, const Decision& decision) const {
     });
 }
 
-void Binder::send_tagged(Transit& envelope, base::Instant now) {
-    forwarder_.follow_pin(envelope, now);
-}
-
 void Binder::originate_over(LinkId link, envelope::EnvelopeFields fields, base::Instant now) {
-    const std::string own_address = envelope::make_address("router", of_.options.machine);
-    fields.source = own_address;
-    const auto body = std::make_shared<base::Bytes>();
-    envelope::append_envelope(*body, fields);
-    ++of_.counters.originated;
-    Transit transit;
-    transit.origin = Origin::self;
+    std::shared_ptr<base::Bytes> body;
+    Transit transit = own_transit(fields, body, now);
     transit.trust = Trust::link;  // so it asks for no direct link
     transit.hops = UINT8_MAX;
     transit.pin = envelope::split_address(fields.destination).machine;
-    transit.arrived = now;
-    transit.set_body(body);
     forwarder_.forward(transit, link, now);
 }
 

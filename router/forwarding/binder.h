@@ -22,17 +22,22 @@ public:
     void bind(Transit& transit, base::Instant now);
     void carry_out(Transit& transit, const Destination& to, const Decision& decision,
                    base::Instant now);
-    // See Forwarding::decide().
+    // Tells what would happen if a service here sent an envelope to `destination` now, with enough hops
+    // and room in every queue. Sticky policies read the source and the headers of `envelope`.
     Decision decide(std::string_view destination, base::Instant now,
-                    const envelope::EnvelopeView* envelope) const;
+                    const envelope::EnvelopeView* envelope = nullptr) const {
+        return decide_at_first(of_.destinations.resolve(destination, envelope), destination,
+                               envelope, now);
+    }
 
 private:
-    void from_service(Connection& from, Transit& transit, base::Instant now);
     bool pass(Transit& transit, const std::optional<AddressCheck::Wrong>& wrong, base::Instant now);
     void replace_answer(Connection& from, const Transit& answer, base::Instant now);
     bool repair_or_refuse(Transit& transit, base::Instant now);
     void take_answer_link(const Connection& from, Transit& answer,
                           std::shared_ptr<base::Bytes>& body);
+    Transit own_transit(envelope::EnvelopeFields fields, std::shared_ptr<base::Bytes>& body,
+                        base::Instant now);
     void mark(Transit& transit, Sort sort);
     bool wait_behind_messages(Transit& transit, const Decision& decision, base::Instant now);
     Decision decide_at_first(const Destination& to, std::string_view text,
@@ -46,7 +51,7 @@ private:
     void send_as(Transit& message, const Decision& decision, base::Instant now) override;
     void bind_released(Transit& call, const Release& release, base::Instant now) override;
     bool has_room(const Transit& message, const Decision& decision) const override;
-    void send_tagged(Transit& envelope, base::Instant now) override;
+    void send_tagged(Transit& one, base::Instant now) override { forwarder_.follow_pin(one, now); }
     void originate_over(LinkId link, envelope::EnvelopeFields fields, base::Instant now) override;
     std::deque<WaitingQueue::Entry> take_queued(const WaitingQueue::Filter& is_wanted) override;
     std::vector<envelope::FlowTag> take_unacknowledged() override;

@@ -1,5 +1,5 @@
-// Clearance: the checks that an envelope passes before it leaves or is delivered. Each one refuses the
-// envelope if it returns false.
+// Clearance: the steps that an envelope takes in every role, before it leaves or is delivered. A check
+// refuses the envelope if it returns false.
 #pragma once
 
 #include "router/decision/decision.h"
@@ -26,6 +26,10 @@ public:
     // Lets the service's policy go on to its next choice, and count the request.
     void note_choice(const envelope::EnvelopeView& view, const Destination& to,
                      const Decision& decision, bool is_dry, base::Instant now);
+    // Returns true if the farm takes the envelope, as a job.
+    bool offer_to_farm(Transit& transit, const Destination& to, const Decision& decision,
+                       base::Instant now);
+    void settle_passed(Transit& transit, base::Instant now);
 
 private:
     bool pass_access(Transit& transit, const Destination& to, const Decision& decision,

@@ -8,17 +8,6 @@ namespace jetway::router {
 
 namespace flag = envelope::flag;
 
-namespace {
-
-Decision delivery_to(TerminalId terminal) {
-    Decision decision;
-    decision.outcome = Decision::Outcome::delivered;
-    decision.terminal = terminal;
-    return decision;
-}
-
-}  // namespace
-
 void Deliverer::receive(Transit& transit, base::Instant now) {
     if (!of_.clearance.parse(transit, now)) {
         return;
@@ -106,11 +95,11 @@ void Deliverer::deliver_here(Transit& transit, base::Instant now) {
         older_callers_.find_instance(transit, to, now)) {
         return;
     }
-    const Decision decision =
-        of_.decider(transit.view, now).here(to, transit.view.destination, false, 0);
+    const Decision decision = of_.decider(transit.view, now).here(to, transit.view.destination);
     if (to.address.every_instance()) {
         copy_to_instances(transit, to, decision, now);
-    } else if (transit.view.id.empty() || !of_.offer_to_farm(transit, to, decision, now)) {
+    } else if (transit.view.id.empty() ||
+               !of_.clearance.offer_to_farm(transit, to, decision, now)) {
         carry_out(transit, to, decision, now);
     }
 }
@@ -122,13 +111,7 @@ void Deliverer::carry_out(Transit& transit, const Destination& to, const Decisio
     }
     switch (decision.outcome) {
         case Decision::Outcome::delivered:
-            if (to.service != nullptr && (transit.redirected || to.wanted.capability != 0)) {
-                deliver_to_handler(transit, *of_.connections.find(decision.terminal), *to.service,
-                                   now);
-            } else {
-                deliver(transit, *of_.connections.find(decision.terminal), to.service, transit.body,
-                        now);
-            }
+            deliver_to_handler(transit, *of_.connections.find(decision.terminal), to, now);
             break;
         case Decision::Outcome::router:
             conclude_own(transit, "router", of_.own_services.take_for_router(transit, now), now);
@@ -142,14 +125,14 @@ void Deliverer::carry_out(Transit& transit, const Destination& to, const Decisio
             of_.own_services.echo(transit, now);
             break;
         case Decision::Outcome::waits:
-            of_.waiting.wait_for_route(transit, now);
+            of_.waits.wait_for_route(transit, now);
             break;
         case Decision::Outcome::refused:
             transit.lack = decision.refusal != Refusal::no_instance || to.service == nullptr
                                ? Lack::route
                            : to.service->policy->breaker.on() ? Lack::instance
                                                               : Lack::listed_instance;
-            if (!of_.waiting.wait_for_return(transit, decision.refusal, now)) {
+            if (!of_.waits.wait_for_return(transit, decision.refusal, now)) {
                 of_.refuser.refuse(transit, decision.refusal, decision.message, now,
                                    decision.cause);
             }
@@ -180,7 +163,7 @@ void Deliverer::copy_to_instances(Transit& transit, const Destination& to, const
         Transit copy = transit;
         copy.listener = client;
         copy.expires = until;
-        of_.waiting.wait_for_route(copy, now);
+        of_.waits.wait_for_route(copy, now);
     }
     if (!has_instance) {
         return;
@@ -202,7 +185,7 @@ void Deliverer::copy_to_returning(Transit& copy, base::Instant now) {
     if (client != nullptr && of_.table().attached(to.address.service, client->terminal.id())) {
         carry_out(copy, to, delivery_to(client->terminal.id()), now);
     } else {
-        of_.waiting.wait_for_route(copy, now);
+        of_.waits.wait_for_route(copy, now);
     }
 }
 
@@ -240,9 +223,8 @@ bool Deliverer::drop_for_stalled(const Transit& transit, Connection& to,
                                 .pin = {}};
         if ((is_limited && !of_.backlogs.has_room(to, service->name, body.size())) ||
             !to.terminal.admits(envelope::header_size + body.size())) {
-            of_.refuser.refuse(transit, Refusal::overloaded, "the queue to the service is full",
-                               now);
-            return;
+            return of_.refuser.refuse(transit, Refusal::overloaded,
+                                      "the queue to the service is full", now);
         }
         Outflow* local = nullptr;
         const bool is_followed =
@@ -250,9 +232,11 @@ bool Deliverer::drop_for_stalled(const Transit& transit, Connection& to,
         const bool needs_local_flow =
             transit.sort == Sort::message ||
             (transit.sort == Sort::request && is_followed && service->policy->reruns > 0);
-        if (has_backlog && needs_local_flow && !has_arrived_in_flow && to.forwarding.flows.is_on &&
-            !open_local_flow(transit, local, now)) {
-            return;
+        if (has_backlog && needs_local_flow && !has_arrived_in_flow && to.forwarding.flows.is_on) {
+            local = of_.delivery.outflows().open(transit, of_.table().self(), now);
+            if (local == nullptr) {
+                return of_.refuser.refuse(transit, Refusal::overloaded, Outflows::no_room, now);
+            }
         }
         if (local != nullptr ||
             (has_arrived_in_flow && service != nullptr && !is_for_no_handler(transit.view))) {
@@ -292,42 +276,31 @@ bool Deliverer::drop_for_stalled(const Transit& transit, Connection& to,
     count_delivered(transit, to.terminal.name(), now);
 }
 
-// Returns false if it has refused the message.
-bool Deliverer::open_local_flow(Transit& transit, Outflow*& flow, base::Instant now) {
-    flow = of_.delivery.outflows().open(transit, of_.table().self(), now);
-    if (flow == nullptr) {
-        of_.refuser.refuse(transit, Refusal::overloaded, Outflows::no_room, now);
-    }
-    return flow != nullptr;
-}
-
 // Returns the flag for the frame, which must follow at once.
 std::uint8_t Deliverer::note_in_flow(Transit& transit, Outflow* local, Connection& to,
                                      const ServiceEntry& service, base::Instant now) {
-    const bool wants_answer = Delivery::wants_answer(transit.view);
     if (local == nullptr) {
         Inflow* flow =
             of_.delivery.inflows().find(std::exchange(transit.delivery.report_to, {}).party);
-        if (!Delivery::follows_handler(transit.view, service)) {
-            of_.delivery.inflows().on_passing(*flow, now);
-            return 0;
-        }
-        return of_.delivery.inflows().on_delivering(*flow, to, service.name, wants_answer, now);
+        return of_.delivery.on_arrived(*flow, transit.view, to, service, now);
     }
     of_.delivery.outflows().keep(*local, kept_of(transit, now), {}, transit.body, now);
     if (transit.sort == Sort::request) {
         of_.calls.log().on_sent(transit.view, transit.view.source, true);
     }
     transit.delivery.report_to = {};
-    return of_.delivery.on_delivering_here(*local, to, service.name, wants_answer, now);
+    return of_.delivery.on_delivering_here(*local, to, service.name,
+                                           Delivery::wants_answer(transit.view), now);
 }
 
 // Only the client gets the new body. Holds and errors go on naming what the sender wrote.
-void Deliverer::deliver_to_handler(Transit& transit, Connection& to, const ServiceEntry& service,
+void Deliverer::deliver_to_handler(Transit& transit, Connection& taker, const Destination& to,
                                    base::Instant now) {
     const std::optional<base::Bytes> addressed =
-        addressed_to_handler(transit, of_.attachments, to.terminal.id(), service.name);
-    deliver(transit, to, &service, addressed ? base::ByteView(*addressed) : transit.body, now);
+        to.service != nullptr && (transit.redirected || to.wanted.capability != 0)
+            ? addressed_to_handler(transit, of_.attachments, taker.terminal.id(), to.service->name)
+            : std::nullopt;
+    deliver(transit, taker, to.service, addressed ? base::ByteView(*addressed) : transit.body, now);
 }
 
 void Deliverer::conclude_own(Transit& transit, std::string_view taker,
@@ -344,7 +317,7 @@ void Deliverer::conclude_own(Transit& transit, std::string_view taker,
                                                               base::Instant now) {
     ++of_.counters.delivered;
     if (transit.delivery.report_to.is_set()) {
-        of_.settle_passed(transit, now);
+        of_.clearance.settle_passed(transit, now);
     }
     const std::uint8_t limit = of_.options.hop_limit;
     of_.passage.count_hops(limit, transit.origin == Origin::router ? transit.hops : limit);

@@ -31,10 +31,9 @@ private:
                           base::Instant now);
     void deliver(Transit& transit, Connection& to, const ServiceEntry* service, base::ByteView body,
                  base::Instant now);
-    bool open_local_flow(Transit& transit, Outflow*& flow, base::Instant now);
     std::uint8_t note_in_flow(Transit& transit, Outflow* local, Connection& to,
                               const ServiceEntry& service, base::Instant now);
-    void deliver_to_handler(Transit& transit, Connection& to, const ServiceEntry& service,
+    void deliver_to_handler(Transit& transit, Connection& taker, const Destination& to,
                             base::Instant now);
     void conclude_own(Transit& transit, std::string_view taker,
                       const std::optional<OwnServices::NotTaken>& refused, base::Instant now);

@@ -2,8 +2,6 @@
 
 namespace jetway::router {
 
-namespace flag = envelope::flag;
-
 namespace {
 
 // From this size on, the queue and the copy share one buffer.
@@ -25,15 +23,10 @@ bool FlowEntrance::enters_flow(const Transit& transit, const Neighbour& next) co
            (next.max_frame == 0 || length <= next.max_frame);
 }
 
-FlowEntrance::Sending FlowEntrance::send_in_flow(Transit& transit, Neighbour& next,
-                                                 envelope::Header header, base::Instant now) {
+bool FlowEntrance::send_in_flow(Outflow& flow, Transit& transit, Neighbour& next,
+                                envelope::Header header, base::Instant now) {
     Outflows& outflows = of_.delivery.outflows();
-    Outflow* flow = outflows.open(transit, *of_.table().machine(transit.pin), now);
-    if (flow == nullptr) {
-        of_.refuser.refuse(transit, Refusal::overloaded, Outflows::no_room, now);
-        return Sending::refused;
-    }
-    const envelope::FlowPrefix prefix(Outflows::next_tag(*flow, transit.flags), transit.body);
+    const envelope::FlowPrefix prefix(Outflows::next_tag(flow, transit.flags), transit.body);
     const bool is_large = transit.body.size() >= shared_copy_size_min;
     base::ByteView tagged =
         is_large ? transit.join_in_place(prefix.bytes(), transit.body) : base::ByteView();
@@ -48,25 +41,26 @@ FlowEntrance::Sending FlowEntrance::send_in_flow(Transit& transit, Neighbour& ne
         base::append(copy, transit.body);
         tagged = copy;
     }
-    header.flags &= static_cast<std::uint8_t>(~flag::possible_duplicate);  // the tag has that mark
+    header.flags &=
+        static_cast<std::uint8_t>(~envelope::flag::possible_duplicate);  // the tag has that mark
     const base::ByteView body = std::exchange(transit.body, tagged);
     const auto* owner = std::exchange(transit.owner, shared != nullptr ? &shared : nullptr);
     const bool is_sent = of_.transmitter.send(next, header, transit, now);
     transit.body = body;
     transit.owner = owner;
     if (!is_sent) {
-        return Sending::no_room;
+        return false;
     }
     if (shared != nullptr) {
-        outflows.keep_shared(*flow, kept_of(transit, now), std::move(shared), body.size(), now);
+        outflows.keep_shared(flow, kept_of(transit, now), std::move(shared), body.size(), now);
     } else {
-        outflows.keep(*flow, kept_of(transit, now), {}, body, now);
+        outflows.keep(flow, kept_of(transit, now), {}, body, now);
     }
     if (transit.sort == Sort::request) {
         of_.calls.log().on_sent(transit.view, transit.view.source, transit.is_protected);
     }
     transit.delivery.report_to = {};
-    return Sending::sent;
+    return true;
 }
 
 }  // namespace jetway::router

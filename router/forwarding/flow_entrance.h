@@ -8,13 +8,12 @@ namespace jetway::router {
 
 class FlowEntrance {
 public:
-    enum class Sending : std::uint8_t { sent, no_room, refused };
-
     explicit FlowEntrance(ForwardingParts& parts) : of_(parts) {}
 
     bool enters_flow(const Transit& transit, const Neighbour& next) const;
-    Sending send_in_flow(Transit& transit, Neighbour& next, envelope::Header header,
-                         base::Instant now);
+    // Returns false if the link has no room.
+    bool send_in_flow(Outflow& flow, Transit& transit, Neighbour& next, envelope::Header header,
+                      base::Instant now);
 
 private:
     ForwardingParts& of_;

@@ -64,9 +64,8 @@ void Forwarder::from_router(Transit& transit, base::Instant now) {
         return deliverer_.receive(transit, now);
     }
     if (transit.pin.empty()) {
-        of_.refuser.refuse(transit, Refusal::bad_envelope,
-                           "an envelope between routers must carry a pin", now);
-        return;
+        return of_.refuser.refuse(transit, Refusal::bad_envelope,
+                                  "an envelope between routers must carry a pin", now);
     }
     follow_pin(transit, now);
 }
@@ -123,11 +122,11 @@ void Forwarder::follow_pin(Transit& transit, base::Instant now, Refusal otherwis
         }
         forward(transit, decision.link, now);
     } else if (decision.outcome == Decision::Outcome::waits) {
-        of_.waiting.wait_for_route(transit, now);
+        of_.waits.wait_for_route(transit, now);
     } else if (transit.reroutable()) {
         older_callers_.bind_again(transit, now);
     } else if (of_.clearance.parse(transit, now) &&
-               !of_.waiting.wait_for_return(transit, otherwise, now)) {
+               !of_.waits.wait_for_return(transit, otherwise, now)) {
         of_.refuser.refuse(transit, otherwise, message, now, base::cause::unreachable);
     }
 }
@@ -135,8 +134,7 @@ void Forwarder::follow_pin(Transit& transit, base::Instant now, Refusal otherwis
 // Sends an envelope to the next router.
 void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
     if (transit.hops <= 1) {
-        of_.refuser.refuse(transit, Refusal::hop_limit, "the hop limit is used up", now);
-        return;
+        return of_.refuser.refuse(transit, Refusal::hop_limit, "the hop limit is used up", now);
     }
     const MachineEntry* machine =
         of_.table().has_seen_confined() ? of_.table().machine(transit.pin) : nullptr;
@@ -170,9 +168,8 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
     }
     const std::size_t length = envelope::least_length + transit.pin.size() + transit.body.size();
     if (next != nullptr && next->max_frame != 0 && length > next->max_frame) {
-        of_.refuser.refuse(transit, Refusal::too_large, "the next router takes no frame that long",
-                           now);
-        return;
+        return of_.refuser.refuse(transit, Refusal::too_large,
+                                  "the next router takes no frame that long", now);
     }
     if (!of_.backpressure.empty() && ((next != nullptr && drop_for_stalled(transit, *next, now)) ||
                                       keep_if_held(transit, now))) {
@@ -186,17 +183,15 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
                                   .flags = static_cast<std::uint8_t>(transit.flags | protection),
                                   .hops = static_cast<std::uint8_t>(transit.hops - 1),
                                   .pin = transit.pin};
-    const bool is_in_flow =
-        transit.sort != Sort::other && next != nullptr && entrance_.enters_flow(transit, *next);
-    using Sending = FlowEntrance::Sending;
-    const Sending sending = is_in_flow ? entrance_.send_in_flow(transit, *next, header, now)
-                            : next != nullptr && of_.transmitter.send(*next, header, transit, now)
-                                ? Sending::sent
-                                : Sending::no_room;
-    if (sending == Sending::refused) {
-        return;
+    Outflow* flow = nullptr;
+    if (transit.sort != Sort::other && next != nullptr && entrance_.enters_flow(transit, *next)) {
+        flow = of_.delivery.outflows().open(transit, *of_.table().machine(transit.pin), now);
+        if (flow == nullptr) {
+            return of_.refuser.refuse(transit, Refusal::overloaded, Outflows::no_room, now);
+        }
     }
-    if (sending == Sending::no_room) {
+    if (flow != nullptr ? !entrance_.send_in_flow(*flow, transit, *next, header, now)
+                        : next == nullptr || !of_.transmitter.send(*next, header, transit, now)) {
         if (next == nullptr || !of_.backpressure.held().keep_for_link(transit, *next, now)) {
             of_.refuser.refuse(transit, Refusal::overloaded, "the queue to the next router is full",
                                now);
@@ -204,7 +199,7 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
         return;
     }
     if (transit.delivery.report_to.is_set()) {
-        of_.settle_passed(transit, now);
+        of_.clearance.settle_passed(transit, now);
     }
     if (is_to_confined && transit.trust == Trust::local && !envelope::has_flow_tag(transit.body)) {
         of_.confinement.on_sent(transit);
@@ -260,20 +255,15 @@ Neighbour* Forwarder::tunnel_for(Transit& transit, base::Instant now) {
 // Keeps or refuses an envelope whose destination is held. Returns false if the destination isn't
 // held: then send the envelope.
 bool Forwarder::keep_if_held(Transit& transit, base::Instant now) {
-    switch (of_.backpressure.held().keep(transit, now)) {
-        case HeldDestinations::Keeping::not_held:
-            return false;
-        case HeldDestinations::Keeping::waits:
-            break;
-        case HeldDestinations::Keeping::no_room:
-            of_.refuser.refuse(transit, Refusal::overloaded,
-                               "too many envelopes wait for a held destination", now);
-            break;
-        case HeldDestinations::Keeping::malformed:
-            of_.clearance.parse(transit, now);  // refuses it
-            break;
+    using enum HeldDestinations::Keeping;
+    const HeldDestinations::Keeping keeping = of_.backpressure.held().keep(transit, now);
+    if (keeping == no_room) {
+        of_.refuser.refuse(transit, Refusal::overloaded,
+                           "too many envelopes wait for a held destination", now);
+    } else if (keeping == malformed) {
+        of_.clearance.parse(transit, now);  // refuses it
     }
-    return true;
+    return keeping != not_held;
 }
 
 bool Forwarder::drop_for_stalled(Transit& transit, const Neighbour& next, base::Instant now) {

@@ -16,32 +16,14 @@
 
 namespace jetway::router {
 
-class Forwarding {
+class Forwarding : public ForwardingParts {
 public:
-    // All of these must outlive this object. `calls` may be constructed after it.
-    Forwarding(const Options& options, ConnectionTable& connections, NeighbourTable& neighbours,
-               const RouteTable& table, Paths& paths, Calls& calls,
-               const Availability& availability, const services::Attachments& attachments,
-               OwnServices::OnRequest on_request);
+    Forwarding(const RouterParts& router, OwnServices::OnRequest on_control)
+        : ForwardingParts{router, jobs, binder, std::move(on_control),
+                          std::bind_front(&Forwarding::can_reach, this)} {}
 
     // Handles an ENVELOPE frame from a terminal that is up.
     void on_envelope(Connection& from, const envelope::Frame& frame, base::Instant now);
-    // See Binder.
-    void originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now,
-                   bool is_protected = false) {
-        binder_.originate(fields, flags, now, is_protected);
-    }
-    // Tells what would happen if a service here sent an envelope to `destination` now. It assumes
-    // that the envelope has enough hops left and that every queue has room. The result is valid
-    // until the table changes. Sticky policies read the source and the headers of `envelope`, which
-    // may be nullptr.
-    Decision decide(std::string_view destination, base::Instant now,
-                    const envelope::EnvelopeView* envelope = nullptr) const {
-        return binder_.decide(destination, now, envelope);
-    }
-    Decider decider(const envelope::EnvelopeView& envelope, base::Instant now) const {
-        return of_.decider(envelope, now);
-    }
 
     // Call it whenever the route table has changed. It tries again to send the envelopes that wait
     // for a route.
@@ -49,19 +31,16 @@ public:
     void on_options_changed(bool has_new_rules, base::Instant now);
     void on_deadline(base::Instant now);
     base::Instant next_deadline() const {
-        return std::min({of_.route_wait.next_deadline(), of_.backpressure.next_deadline(),
-                         of_.report_carried_at, of_.backlogs.next_deadline(),
-                         of_.discards.next_deadline(), of_.delivery.next_deadline()});
+        return std::min({route_wait.next_deadline(), backpressure.next_deadline(),
+                         report_carried_at, backlogs.next_deadline(), discards.next_deadline(),
+                         delivery.next_deadline()});
     }
-    // Call these two at the end of every turn. The first sends receipts, and what has been held.
+    // Call it at the end of every turn. It sends receipts, and what has been held.
     void turn(base::Instant now);
-    void send_pieces(base::Instant now) { of_.transmitter.send_pieces(of_.neighbours, now); }
-    bool has_pieces_due() const { return of_.transmitter.has_pieces_due(of_.neighbours); }
     // True if nothing waits here for the end of a turn.
     bool is_idle() const {
-        return of_.backpressure.empty() && !of_.backpressure.has_pauses() &&
-               of_.route_wait.size() == 0 && !of_.transmitter.has_backlog() &&
-               !of_.answer_watch.has_reports() && of_.delivery.is_idle();
+        return backpressure.empty() && !backpressure.has_pauses() && route_wait.size() == 0 &&
+               !transmitter.has_backlog() && !answer_watch.has_reports() && delivery.is_idle();
     }
 
     // For shutdown: refuses all envelopes that the neighbours haven't acknowledged.
@@ -69,59 +48,32 @@ public:
     // For GracefulRestart: passes the waiting envelopes that are wanted to `take`, and counts them.
     void hand_over(const WaitingQueue::Filter& is_wanted, base::Instant now,
                    const std::function<void(const Transit&)>& take);
-    void restore(const LeftEnvelope& envelope, base::Instant now);
 
     // Envelopes that wait for a route, a held destination or a worker.
     std::size_t waiting() const {
-        return of_.route_wait.size() + of_.backpressure.held().waiting() +
-               of_.calls.farm().waiting() + of_.outbox.size() + of_.delivery.lanes().waiting();
+        return route_wait.size() + backpressure.held().waiting() + calls.farm().waiting() +
+               outbox.size() + delivery.lanes().waiting();
     }
     // True if an envelope waits that a drain or a stop should see off.
     bool has_envelopes_under_way() const {
-        return of_.route_wait.size() + of_.backpressure.held().waiting() > 0 ||
-               of_.discards.next_deadline() != base::never ||
-               of_.calls.farm().has_answer_under_way() || of_.delivery.has_messages_under_way();
+        return route_wait.size() + backpressure.held().waiting() > 0 ||
+               discards.next_deadline() != base::never || calls.farm().has_answer_under_way() ||
+               delivery.has_messages_under_way();
     }
 
-    Shortcut& shortcut() { return shortcut_; }
-    Forwarder& forwarder() { return forwarder_; }
-    Calls::Outlet& outlet() { return jobs_; }
-    const RouteTable& table() const { return of_.table(); }
-    const Destinations& destinations() const { return of_.destinations; }
-    OwnServices& own_services() { return of_.own_services; }
-    AddressCheck& addresses() { return of_.addresses; }
-    ProtectedCalls& protected_calls() { return of_.access.calls(); }
-    Confinement& confinement() { return of_.confinement; }
-    Discards& discards() { return of_.discards; }
-    Refuser& refuser() { return of_.refuser; }
-    const std::map<std::string, Refusals, std::less<>>& refused_by_service() const {
-        return of_.refuser.record().by_service();
-    }
-    RefusalLog& refusal_log() { return of_.refuser.record().log(); }
-    const RefusalLog& refusal_log() const { return of_.refuser.record().log(); }
-    Backpressure& backpressure() { return of_.backpressure; }
-    const Backpressure& backpressure() const { return of_.backpressure; }
-    Counters& counters() { return of_.counters; }
-    const Counters& counters() const { return of_.counters; }
-    Passage& passage() { return of_.passage; }
-    const Passage& passage() const { return of_.passage; }
-    Backlogs& backlogs() { return of_.backlogs; }
-    const Backlogs& backlogs() const { return of_.backlogs; }
-    Delivery& delivery() { return of_.delivery; }
-    const Delivery& delivery() const { return of_.delivery; }
-    AnswerWatch& answer_watch() { return of_.answer_watch; }
-    const AnswerWatch& answer_watch() const { return of_.answer_watch; }
+    Deliverer deliverer{*this, older_callers};
+    Forwarder forwarder{*this, deliverer, older_callers};
+    Binder binder{*this, forwarder, deliverer};
+    JobCarrier jobs{*this, binder, forwarder};
+    OlderCallers older_callers{*this, binder};
+    Shortcut shortcut{*this};
 
 private:
+    bool can_reach(std::string_view address, base::Instant now) const {
+        const Decision::Outcome outcome = binder.decide(address, now).outcome;
+        return outcome != Decision::Outcome::refused && outcome != Decision::Outcome::waits;
+    }
     void bind_waiting(WaitingQueue::Entry& entry, base::Instant now);
-
-    ForwardingParts of_;
-    Deliverer deliverer_{of_, older_callers_};
-    Forwarder forwarder_{of_, deliverer_, older_callers_};
-    Binder binder_{of_, forwarder_, deliverer_};
-    JobCarrier jobs_{of_, binder_, forwarder_};
-    OlderCallers older_callers_{of_, binder_};
-    Shortcut shortcut_{of_};
 };
 
 }  // namespace jetway::router

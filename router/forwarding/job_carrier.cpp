@@ -31,13 +31,10 @@ void JobCarrier::refuse_job(Transit& job, Refusal refusal, const base::Reason& w
 void JobCarrier::drop_job(const Transit& job, Refusal refusal, base::Instant now) {
     of_.end_wait(job.arrived, now, [&] { of_.refuser.drop(refusal); });
     if (job.delivery.report_to.is_set() && !of_.calls.farm().owns(job.job)) {
+        const envelope::SharedError error = envelope::shared_error(
+            {std::string(refusal_code(refusal)), "the job was withdrawn", of_.options.machine, {}});
         of_.delivery.settle(job.delivery.report_to,
-                            {.kind = envelope::Fate::Kind::raised,
-                             .error = envelope::shared_error({std::string(refusal_code(refusal)),
-                                                              "the job was withdrawn",
-                                                              of_.options.machine,
-                                                              {}})},
-                            now);
+                            {.kind = envelope::Fate::Kind::raised, .error = error}, now);
     }
 }
 
@@ -65,12 +62,11 @@ bool JobCarrier::deliver_answer(Transit& answer, TerminalId terminal, const CanT
     const Destination to = of_.find(answer);
     Decision decision;
     if (to.service != nullptr && of_.table().attached(to.service->name, terminal)) {
-        decision.outcome = Decision::Outcome::delivered;
-        decision.terminal = terminal;
+        decision = delivery_to(terminal);
     } else if (answer.origin != Origin::router && to.service != nullptr && !to.service->envelopes) {
         decision = of_.decider(answer.view, now).at_first(to, answer.view.destination);
     } else {
-        decision = of_.decider(answer.view, now).here(to, answer.view.destination, false, 0);
+        decision = of_.decider(answer.view, now).here(to, answer.view.destination);
     }
     const auto is_free = [&](TerminalId id) {
         return can_take(*of_.connections.find(id), to.service);

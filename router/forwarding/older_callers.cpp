@@ -36,7 +36,7 @@ bool OlderCallers::find_instance(Transit& transit, const Destination& to, base::
     } else if (decision.bound) {
         --transit.hops;
         transit.origin = Origin::self;
-        if (!of_.offer_to_farm(transit, to, decision, now)) {
+        if (!of_.clearance.offer_to_farm(transit, to, decision, now)) {
             binder_.carry_out(transit, to, decision, now);
         }
     }

@@ -1,7 +1,7 @@
 #include "router/forwarding/own_services.h"
 
 #include "envelope/address.h"
-#include "router/delivery/delivery.h"
+#include "router/forwarding/parts.h"
 
 namespace jetway::router {
 
@@ -10,42 +10,36 @@ std::optional<OwnServices::NotTaken> OwnServices::take_for_router(const Transit&
     if (transit.dry()) {
         return std::nullopt;
     }
-    if (!transit.view.error.empty()) {
-        take_notice(transit, now);
-        return std::nullopt;
+    if (transit.view.error.empty()) {
+        return of_.on_request(transit.view, transit);
     }
-    return on_request_(transit.view, transit);
+    if (!take_notice(transit, now)) {
+        if (Connection* link = of_.connections.find(transit.from)) {
+            ++link->terminal.counters().skipped;
+        }
+    }
+    return std::nullopt;
 }
 
-void OwnServices::take_notice(const Transit& transit, base::Instant now) {
+// Returns false if the notice is malformed, or finds no room.
+bool OwnServices::take_notice(const Transit& transit, base::Instant now) {
     using enum envelope::notice::Subject;
     const envelope::ErrorFields error = envelope::read_error(transit.view.error);
     const envelope::notice::Subject subject = envelope::notice::subject_of(error.code);
-    if (subject != cancellation &&
-        envelope::split_address(transit.view.source).service != "router") {
-        return;
+    if (subject == cancellation) {
+        of_.calls.take_cancellation(transit, error.destination, now);
+    } else if (subject == unknown ||
+               envelope::split_address(transit.view.source).service != "router") {
+        return true;
+    } else if (subject == request) {
+        of_.calls.take_request_notice(transit, error, now);
+    } else if (subject == direct_link) {
+        of_.paths.take_notice(transit);
+    } else {
+        return subject == flow ? of_.delivery.on_receipt(transit, now)
+                               : of_.calls.farm().take_notice(transit, error, now);
     }
-    switch (subject) {
-        case cancellation:
-            return calls_.take_cancellation(transit, error.destination, now);
-        case request:
-            return calls_.take_request_notice(transit, error, now);
-        case flow:
-            return delivery_.on_receipt(transit, now);
-        case direct_link:
-            return paths_.take_notice(transit);
-        case job_notes:
-        case wanted_slots:
-        case offered_slots:
-            if (!calls_.farm().take_notice(transit, error, now)) {
-                if (Connection* link = connections_.find(transit.from)) {
-                    ++link->terminal.counters().skipped;
-                }
-            }
-            return;
-        case unknown:
-            return;
-    }
+    return true;
 }
 
 std::optional<OwnServices::NotTaken> OwnServices::take_for_http(Transit& transit,
@@ -55,7 +49,7 @@ std::optional<OwnServices::NotTaken> OwnServices::take_for_http(Transit& transit
         return NotTaken{Refusal::no_instance, std::string(to.service->connecting->instead)};
     }
     if (!transit.dry()) {
-        const Connection* from = connections_.find(transit.from);
+        const Connection* from = of_.connections.find(transit.from);
         const std::string service =
             to.address.machine.empty()
                 ? to.service->name
@@ -66,7 +60,7 @@ std::optional<OwnServices::NotTaken> OwnServices::take_for_http(Transit& transit
         }
     }
     if (!transit.span.empty()) {
-        calls_.end_span_at_answer(transit, to.service, now);
+        of_.calls.end_span_at_answer(transit, to.service, now);
     }
     return std::nullopt;
 }
@@ -78,16 +72,13 @@ void OwnServices::echo(const Transit& transit, base::Instant now) {
         to.service == "router" || to.everywhere()) {
         return;
     }
-    const std::string source = envelope::make_address("echo", options_.machine);
-    outlet_.originate({.source = source,
-                       .destination = view.answer_to(),
-                       .reply_to = {},
-                       .id = {},
-                       .in_reply_to = view.answer_id(),
-                       .headers = view.headers,
-                       .error = nullptr,
-                       .data = view.data},
-                      0, now, false);
+    const std::string source = envelope::make_address("echo", of_.options.machine);
+    of_.outlet.originate({.source = source,
+                          .destination = view.answer_to(),
+                          .in_reply_to = view.answer_id(),
+                          .headers = view.headers,
+                          .data = view.data},
+                         0, now, false);
 }
 
 }  // namespace jetway::router

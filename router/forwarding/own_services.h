@@ -1,19 +1,17 @@
 // OwnServices: takes the envelopes that the router answers itself. These go to `router`, to `echo`,
-// or to a service at an http:// address. Forwarder counts them, or refuses those that aren't taken.
+// or to a service at an http:// address. Deliverer counts them, or refuses those that aren't taken.
 // Each notice of another router goes from here to the part that it is for.
 #pragma once
 
 #include <functional>
 #include <optional>
 #include <string>
-#include <utility>
 
 #include "router/calls/calls.h"
-#include "router/transit/paths.h"
 
 namespace jetway::router {
 
-class Delivery;
+struct ForwardingParts;
 
 class OwnServices {
 public:
@@ -29,16 +27,7 @@ public:
     using OnHttp = std::function<std::optional<NotTaken>(
         const Transit& transit, const std::string& service, std::string_view owner)>;
 
-    // The references must outlive this object.
-    OwnServices(const Options& options, ConnectionTable& connections, Paths& paths, Calls& calls,
-                Delivery& delivery, Calls::Outlet& outlet, OnRequest on_request)
-        : options_(options),
-          connections_(connections),
-          paths_(paths),
-          calls_(calls),
-          delivery_(delivery),
-          outlet_(outlet),
-          on_request_(std::move(on_request)) {}
+    explicit OwnServices(ForwardingParts& parts) : of_(parts) {}
 
     // Without this, envelopes to services at http:// addresses are refused.
     void on_http(OnHttp callback) { on_http_ = std::move(callback); }
@@ -50,15 +39,9 @@ public:
     void echo(const Transit& transit, base::Instant now);
 
 private:
-    void take_notice(const Transit& transit, base::Instant now);
+    bool take_notice(const Transit& transit, base::Instant now);
 
-    const Options& options_;
-    ConnectionTable& connections_;
-    Paths& paths_;
-    Calls& calls_;
-    Delivery& delivery_;
-    Calls::Outlet& outlet_;
-    OnRequest on_request_;
+    ForwardingParts& of_;
     OnHttp on_http_;
 };
 

@@ -1,4 +1,4 @@
-// ForwardingParts: the state that the classes of this folder share. Forwarding owns it.
+// ForwardingParts: the state that the classes of this folder share. Forwarding derives from it.
 #pragma once
 
 #include "router/delivery/delivery.h"
@@ -14,8 +14,8 @@
 
 namespace jetway::router {
 
-struct ForwardingParts {
-    // These belong to Router. `calls` may be constructed later.
+// What the forwarding borrows from Router. `calls` may be constructed later.
+struct RouterParts {
     const Options& options;
     ConnectionTable& connections;
     NeighbourTable& neighbours;
@@ -24,6 +24,9 @@ struct ForwardingParts {
     Calls& calls;
     const Availability& availability;
     const services::Attachments& attachments;
+};
+
+struct ForwardingParts : RouterParts {
     // The parts below send through these two.
     Calls::Outlet& outlet;
     DeliveryOutlet& delivery_outlet;
@@ -33,9 +36,9 @@ struct ForwardingParts {
     Counters counters{};
     Passage passage{};
     Destinations destinations{routes};
-    Transmitter transmitter{options.terminal, connections};
-    Backpressure backpressure{options.terminal, connections,  neighbours, paths,
-                              transmitter,      destinations, counters};
+    Transmitter transmitter{options.terminal, connections, destinations};
+    Backpressure backpressure{
+        {options.terminal, connections, neighbours, paths, transmitter, destinations, counters}};
     RouteWait route_wait{options, neighbours, availability};
     JobOutbox outbox{options.terminal, neighbours, backpressure};
     base::Instant report_carried_at = base::never;  // see JobCarrier
@@ -43,23 +46,16 @@ struct ForwardingParts {
     AddressCheck addresses{options, routes};
     AccessCheck access{options, connections};
     Confinement confinement{options};
-    Refuser refuser{options,
-                    connections,
-                    access,
-                    calls,
-                    availability.machines(),
-                    counters,
-                    delivery,
-                    outlet,
-                    std::move(is_reachable)};
+    Refuser refuser{{options, connections, access, calls, availability.machines(), counters,
+                     delivery, outlet, std::move(is_reachable)}};
     Backlogs backlogs{options.terminal, connections};
     Discards discards{options, counters, refuser.record().log(), backlogs, outlet};
-    Delivery delivery{options,     connections, destinations, availability,
-                      calls.log(), counters,    discards,     delivery_outlet};
-    OwnServices own_services{options, connections,          paths, calls, delivery,
-                             outlet,  std::move(on_request)};
+    Delivery delivery{
+        {options, connections, destinations, availability, calls.log(), counters, delivery_outlet},
+        discards};
+    OwnServices own_services{*this};
     Clearance clearance{*this};
-    Waiting waiting{*this};
+    Waiting waits{*this};
 
     const RouteTable& table() const { return routes; }
     Decider decider(const envelope::EnvelopeView& envelope, base::Instant now) const {
@@ -78,9 +74,6 @@ struct ForwardingParts {
         go_on();
         passage.count_waited(now - arrived, counters.done() - done);
     }
-    bool offer_to_farm(Transit& transit, const Destination& to, const Decision& decision,
-                       base::Instant now);
-    void settle_passed(Transit& transit, base::Instant now);
 };
 
 }  // namespace jetway::router

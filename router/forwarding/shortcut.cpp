@@ -89,20 +89,16 @@ struct Shortcut::Way {
     bool may_end_call() const { return taker != nullptr && taker->forwarding.has_called_protected; }
 
     Transit transit(const envelope::EnvelopeView& view) const {
-        Transit made{.from = from.terminal.id(),
-                     .pin = {},
-                     .body = {},
-                     .view = view,
-                     .trust = trust(),
-                     .is_protected = is_protected};
-        return made;
+        return {.from = from.terminal.id(),
+                .view = view,
+                .trust = trust(),
+                .is_protected = is_protected};
     }
     Decision decision() const {
         return {.outcome =
                     taker != nullptr ? Decision::Outcome::delivered : Decision::Outcome::forwarded,
                 .terminal = taker != nullptr ? taker->terminal.id() : 0,
-                .machine = machine,
-                .message = {}};
+                .machine = machine};
     }
 };
 
@@ -114,9 +110,8 @@ struct Shortcut::Way {
     }
     const Decider policy = of_.decider(view, now);
     by_policy_ = is_first ? policy.at_first(to.destination(), to.text)
-                          : policy.here(to.destination(), to.text, false, 0);
-    return by_policy_.outcome == Decision::Outcome::delivered ||
-           by_policy_.outcome == Decision::Outcome::forwarded;
+                          : policy.here(to.destination(), to.text);
+    return by_policy_.leads_on();
 }
 
 [[gnu::noinline]] void Shortcut::note_passed(const Connection& from,
@@ -241,12 +236,7 @@ inline bool Shortcut::deliver_quickly(Leaving frame, const envelope::EnvelopeVie
     }
     if (frame.inflow != nullptr) {
         of_.delivery.inflows().admit(*frame.inflow, *arriving_, false, now);
-        if (Delivery::follows_handler(view, *to.service)) {
-            frame.header.flags |= of_.delivery.inflows().on_delivering(
-                *frame.inflow, taker, to.service->name, Delivery::wants_answer(view), now);
-        } else {
-            of_.delivery.inflows().on_passing(*frame.inflow, now);
-        }
+        frame.header.flags |= of_.delivery.on_arrived(*frame.inflow, view, taker, *to.service, now);
     } else if (frame.outflow != nullptr) {
         of_.delivery.outflows().keep(
             *frame.outflow,

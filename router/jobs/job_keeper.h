@@ -81,7 +81,7 @@ public:
     // Returns true if a job may have ended. The route table must be up to date.
     bool turn(base::Instant now);
     base::Instant next_deadline() const;
-    // True if answers need the general path of Forwarder.
+    // True if answers need the general path, and not the shortcut.
     bool is_busy() const { return !owned_.jobs().empty() || !answers_.empty() || gate_.size() > 0; }
 
     // True if nothing has happened that the end of a turn must see.

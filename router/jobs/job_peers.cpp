@@ -95,11 +95,8 @@ void JobPeers::flush(base::Instant now) {
         for (std::size_t i = 0; i < batches.size() && is_reachable(peer.machine); ++i) {
             base::Bytes data;
             envelope::Packer(data).array(batches[i].count).raw(batches[i].notes);
-            envelope::EnvelopeFields fields;
-            fields.destination = router;
-            fields.error = &notice;
-            fields.data = data;
-            outlet_.originate(fields, 0, now, peer.is_protected);
+            outlet_.originate({.destination = router, .error = &notice, .data = data}, 0, now,
+                              peer.is_protected);
         }
     }
 }

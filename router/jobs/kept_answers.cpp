@@ -44,17 +44,12 @@ void KeptAnswers::keep(KeptAnswer answer, const Transit& transit, base::Instant 
 void KeptAnswers::keep_error(KeptAnswer answer, std::string_view to, base::ByteView id,
                              const envelope::ErrorFields& error, base::Instant now) {
     const std::string source = envelope::make_address("router", peers_.options().machine);
-    envelope::EnvelopeFields fields;
-    fields.source = source;
-    fields.destination = to;
-    fields.in_reply_to = id;
-    fields.error = &error;
+    const envelope::EnvelopeFields fields{
+        .source = source, .destination = to, .in_reply_to = id, .error = &error};
     base::Bytes body;
     envelope::append_envelope(body, fields);
     ++counters_.originated;
-    Transit transit;
-    transit.hops = peers_.options().hop_limit;
-    transit.body = body;
+    Transit transit{.hops = peers_.options().hop_limit, .body = body};
     keep(std::move(answer), transit, now);
 }
 

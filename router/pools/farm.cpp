@@ -219,10 +219,7 @@ void Farm::send_notice(const SlotNotice& notice, base::Instant now) {
     const std::string router = envelope::make_address("router", notice.machine);
     base::Bytes count;
     envelope::Packer(count).number(notice.jobs);
-    envelope::EnvelopeFields fields;
-    fields.destination = router;
-    fields.data = count;
-    of_.calls.send_error(fields,
+    of_.calls.send_error({.destination = router, .data = count},
                          {std::string(notice.code), notice.message(), {}, std::string(notice.pool)},
                          false, now);
 }
@@ -309,24 +306,6 @@ void Farm::review_awaited_workers(base::Instant now) {
     });
     of_.services.review_awaited([&busy](const std::string& name) { return busy.contains(name); },
                                 Availability::worker_timeout, now);
-}
-
-// --- For programs with a router inside
-
-WorkerPools& Calls::pools() {
-    return static_cast<Farm&>(farm()).pools();
-}
-
-const WorkerPools& Calls::pools() const {
-    return static_cast<const Farm&>(farm()).pools();
-}
-
-JobKeeper& Calls::jobs() {
-    return pools().keeper();
-}
-
-const JobKeeper& Calls::jobs() const {
-    return pools().keeper();
 }
 
 }  // namespace jetway::router

@@ -1,12 +1,10 @@
 // UnownedJobs: the protocol for jobs that no router owns (docs/protocol.md, "Jobs without an owner").
 // These are the jobs whose frame has no room for a ticket, and hairpins whose owner stops.
 //
-// Routers send no notes about such a job. This class watches the route to its other end, and drops
-// a job that a relay of 0.6.0 has repeated.
+// Routers send no notes about such a job. This class watches the route to its other end.
 #pragma once
 
 #include "router/pools/running_jobs.h"
-#include "router/pools/started_jobs.h"
 
 namespace jetway::router {
 
@@ -17,8 +15,6 @@ public:
                 RunningJobs::Actions& actions)
         : table_(table), availability_(availability), jobs_(jobs), actions_(actions) {}
 
-    // At the worker's router. Returns false if the job has begun before.
-    bool begin(const Transit& job, base::Instant now) { return started_.begin(job, now); }
     // Fails a hairpin job if the router of its worker, which stops, doesn't come back.
     void watch(PoolJob job, base::Instant now);
 
@@ -38,7 +34,6 @@ private:
     const Availability& availability_;
     PoolJobs& jobs_;
     RunningJobs::Actions& actions_;
-    StartedJobs started_;
     base::Instant review_at_{};
     bool is_stopped_ = false;
 };

@@ -285,9 +285,8 @@ void WorkerPools::start(Transit& job, const ServiceEntry& service, const Offer& 
                         base::Instant now) {
     const Connection& taker = *connections_.find(worker.here);
     std::shared_ptr<base::Bytes> body;
-    if (job.job.role == JobRole::attempt
-            ? !keeper_.attempts().start(job, body, service.name, taker, now)
-            : job.origin == Origin::router && !unowned_.begin(job, now)) {
+    if (job.job.role == JobRole::attempt &&
+        !keeper_.attempts().start(job, body, service.name, taker, now)) {
         has_news_ = true;
         return outlet_.drop_job(job, Refusal::link_lost, now);  // it has begun before
     }

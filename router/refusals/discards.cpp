@@ -103,10 +103,8 @@ void Discards::flush(base::Instant now) {
 void Discards::send_next(base::Instant now) {
     Errors next = std::move(unsent_.front());
     unsent_.pop_front();
-    envelope::EnvelopeFields fields;
-    fields.destination = next.discard.source;
-    fields.error = &next.error;
-    outlet_.originate(fields, 0, now, next.is_protected);
+    outlet_.originate({.destination = next.discard.source, .error = &next.error}, 0, now,
+                      next.is_protected);
     if (--next.discard.count > 0) {
         unsent_.push_back(std::move(next));
     }

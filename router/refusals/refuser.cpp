@@ -40,8 +40,9 @@ bool takes_errors(std::string_view text) {
 
 // True if the sender of the envelope may cause one more error envelope or trace report.
 bool Refuser::may_answer(const Transit& transit, base::Instant now) {
-    const bool may = record_.may_answer(connections_.find(transit.from), options_.errors, now);
-    counters_.errors_suppressed += may ? 0 : 1;
+    const bool may =
+        record_.may_answer(of_.connections.find(transit.from), of_.options.errors, now);
+    of_.counters.errors_suppressed += may ? 0 : 1;
     return may;
 }
 
@@ -49,7 +50,7 @@ bool Refuser::may_answer(const Transit& transit, base::Instant now) {
 std::string_view Refuser::error_address(const Transit& transit, Refusal refusal, Ground ground,
                                         base::Instant now) {
     const envelope::EnvelopeView& view = transit.view;
-    const Connection* from = connections_.find(transit.from);
+    const Connection* from = of_.connections.find(transit.from);
     // If the envelope is malformed or forbidden, its `replyTo` is ignored, and the error goes to
     // the connection that sent it.
     const bool to_sender = ignores_reply_to(refusal);
@@ -64,7 +65,7 @@ std::string_view Refuser::error_address(const Transit& transit, Refusal refusal,
     }
     // A pool's whole backlog can fail at once, and each job needs its outcome.
     const bool was_in_pool = transit.job.role == JobRole::owned && transit.arrived != now;
-    if (!view.error.empty() || !takes_errors(to) || !access_.may_answer(transit, to) ||
+    if (!view.error.empty() || !takes_errors(to) || !of_.access.may_answer(transit, to) ||
         !(was_in_pool || may_answer(transit, now))) {
         return {};
     }
@@ -84,7 +85,7 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, base::Reas
                      std::string_view at, base::Instant now) {
     transit.parse();
     const bool is_job = transit.is_job();
-    if (is_job && calls_.farm().absorbs(transit, refusal, why.text, now)) {
+    if (is_job && of_.calls.farm().absorbs(transit, refusal, why.text, now)) {
         return drop(refusal);
     }
     // If the envelope was taken back from a dead link, it may have arrived. So don't tell the
@@ -98,32 +99,33 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, base::Reas
                 : "the link it was sent on died, and no other way leads there; it may have arrived";
         refusal = Refusal::link_lost;
     }
-    ++counters_.refused[static_cast<std::size_t>(refusal)];
-    const bool is_in_flow = delivery_.absorbs(transit, refusal, why.text, now);
-    Connection* from = connections_.find(transit.from);
+    ++of_.counters.refused[static_cast<std::size_t>(refusal)];
+    const bool is_in_flow = of_.delivery.absorbs(transit, refusal, why.text, now);
+    Connection* from = of_.connections.find(transit.from);
     if (from != nullptr) {
         ++from->terminal.counters().refused;
     }
     const envelope::EnvelopeView& view = transit.view;
     record_.count(view.destination, refusal);
     if (const envelope::Address sender = envelope::split_address(view.source);
-        sender.machine == options_.machine && sender.service != "router" &&
+        sender.machine == of_.options.machine && sender.service != "router" &&
         sender.service != "echo" && view.error.empty() && !transit.dry() && !is_in_flow &&
         (view.timeout_at == 0 || view.answer_to() != view.source)) {
-        ++counters_.dropped_own;
+        ++of_.counters.dropped_own;
     }
     if (!transit.span.empty()) {
-        calls_.tracer().end(span_of(transit, "refuse").fail(refusal_code(refusal), why.text), now);
+        of_.calls.tracer().end(span_of(transit, "refuse").fail(refusal_code(refusal), why.text),
+                               now);
     }
     if (!transit.dry()) {  // a refused `ping` or `trace` isn't worth a log entry
-        calls_.on_refused(view, refusal);
+        of_.calls.on_refused(view, refusal);
         record_.log().note(refusal, view.destination, view.source,
                            from != nullptr ? std::string_view(from->terminal.name()) : "", why,
                            now);
     }
     if (ground == Ground::access_rule && transit.trust == Trust::link && !view.error.empty() &&
         view.destination.starts_with("router@") && may_answer(transit, now)) {
-        calls_.farm().on_forbidden_notice(view, now);
+        of_.calls.farm().on_forbidden_notice(view, now);
     }
     if (is_in_flow) {
         return;
@@ -131,7 +133,7 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, base::Reas
     envelope::ErrorFields error{
         .code = std::string(refusal_code(refusal)),
         .message = refusal == Refusal::no_route || refusal == Refusal::link_lost
-                       ? machines_.explain_address(why.text, view.destination, now)
+                       ? of_.machines.explain_address(why.text, view.destination, now)
                        : why.text,
         .at = std::string(at),
         .destination = std::string(base::utf8_prefix(view.destination, envelope::max_address)),
@@ -141,11 +143,11 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, base::Reas
         admit_copy(error);
     }
     if (!is_job && (refusal == Refusal::no_route || refusal == Refusal::no_instance)) {
-        delivery_.suggest_wait(transit, error);
+        of_.delivery.suggest_wait(transit, error);
     }
     const bool is_of_flow = transit.delivery.report_to.is_set() || transit.delivery.was_released;
     const RefusalListener::Told told = is_of_flow && !is_job
-                                           ? delivery_.on_refused(transit, refusal, error, now)
+                                           ? of_.delivery.on_refused(transit, refusal, error, now)
                                            : RefusalListener::Told::nobody;
     if (told == RefusalListener::Told::everybody ||
         (told == RefusalListener::Told::sender && goes_to_sender(view, refusal))) {
@@ -153,11 +155,11 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, base::Reas
     }
     const std::string_view to = error_address(transit, refusal, ground, now);
     if (transit.trust == Trust::tunnel && !to.empty()) {
-        access_.own_callers().add(to);
+        of_.access.own_callers().add(to);
     }
-    const bool is_farms = is_job && calls_.farm().take_error(transit, to, error, now);
+    const bool is_farms = is_job && of_.calls.farm().take_error(transit, to, error, now);
     if (is_job && is_of_flow) {
-        delivery_.on_refused(transit, refusal, error, now);
+        of_.delivery.on_refused(transit, refusal, error, now);
     }
     if (!is_farms && !to.empty()) {
         send_error(transit, to, error, !is_job && told == RefusalListener::Told::nobody, now);
@@ -182,57 +184,39 @@ void Refuser::send_error(const Transit& transit, std::string_view to,
                          const envelope::ErrorFields& error, bool may_tell_sender,
                          base::Instant now) {
     const envelope::EnvelopeView& view = transit.view;
-    if (may_tell_sender && to == view.reply_to && to != view.source && !is_reachable_(to, now)) {
+    if (may_tell_sender && to == view.reply_to && to != view.source && !of_.is_reachable(to, now)) {
         tell_sender(transit, error, now);
     }
-    outlet_.originate({.source = {},
-                       .destination = to,
-                       .reply_to = {},
-                       .id = {},
-                       .in_reply_to = transit.parsed ? view.id : envelope::find_id(transit.body),
-                       .headers = {},
-                       .error = &error,
-                       .data = {}},
-                      0, now, false);
+    of_.outlet.originate({.destination = to,
+                          .in_reply_to = transit.parsed ? view.id : envelope::find_id(transit.body),
+                          .error = &error},
+                         0, now, false);
 }
 
 // Without `inReplyTo`, the libraries give the error to `on_error`.
 void Refuser::tell_sender(const Transit& hairpin, const envelope::ErrorFields& error,
                           base::Instant now) {
     const std::string_view sender = hairpin.view.source;
-    if (!takes_errors(sender) || !access_.may_answer(hairpin, sender) ||
+    if (!takes_errors(sender) || !of_.access.may_answer(hairpin, sender) ||
         !may_answer(hairpin, now)) {
         return;
     }
     if (hairpin.trust == Trust::tunnel) {
-        access_.own_callers().add(sender);
+        of_.access.own_callers().add(sender);
     }
-    envelope::EnvelopeFields fields;
-    fields.destination = sender;
-    fields.error = &error;
-    outlet_.originate(fields, 0, now, false);
+    of_.outlet.originate({.destination = sender, .error = &error}, 0, now, false);
 }
 
 void Refuser::refuse_to(Connection& connection, Refusal refusal, std::string_view message,
                         base::Instant now, std::string_view service) {
-    Transit transit;
-    transit.from = connection.terminal.id();
-    if (!may_answer(transit, now)) {
+    if (!may_answer({.from = connection.terminal.id()}, now)) {
         return;
     }
     const envelope::ErrorFields error{.code = std::string(refusal_code(refusal)),
                                       .message = std::string(message),
-                                      .at = options_.machine,
+                                      .at = of_.options.machine,
                                       .destination = std::string(service)};
-    outlet_.originate({.source = {},
-                       .destination = connection.address,
-                       .reply_to = {},
-                       .id = {},
-                       .in_reply_to = {},
-                       .headers = {},
-                       .error = &error,
-                       .data = {}},
-                      0, now, false);
+    of_.outlet.originate({.destination = connection.address, .error = &error}, 0, now, false);
 }
 
 void Refuser::report_trace(const Transit& transit, std::string_view to, std::string_view reason,
@@ -242,18 +226,18 @@ void Refuser::report_trace(const Transit& transit, std::string_view to, std::str
         return;  // the router that reads the envelope will refuse it
     }
     const envelope::EnvelopeView& view = copy.view;
-    if (view.reply_to.empty() || !access_.may_answer(copy, view.reply_to) ||
+    if (view.reply_to.empty() || !of_.access.may_answer(copy, view.reply_to) ||
         !may_answer(transit, now)) {
         return;
     }
-    const Connection* from = connections_.find(transit.from);
+    const Connection* from = of_.connections.find(transit.from);
     if (transit.trust == Trust::tunnel) {
-        access_.own_callers().add(view.reply_to);
+        of_.access.own_callers().add(view.reply_to);
     }
     const base::Instant until = clock_ ? clock_() : now;
     base::Bytes data;
     envelope::Packer packer(data);
-    packer.map(6).text("machineId").text(options_.machine);
+    packer.map(6).text("machineId").text(of_.options.machine);
     packer.text("from").text(from != nullptr ? std::string_view(from->terminal.name()) : "router");
     packer.text("to").text(to);
     packer.text("hopsLeft").number(transit.hops);
@@ -261,15 +245,9 @@ void Refuser::report_trace(const Transit& transit, std::string_view to, std::str
     packer.text("microseconds")
         .number(static_cast<std::uint64_t>(
             std::max<std::int64_t>(0, base::to_microseconds(until - transit.arrived))));
-    outlet_.originate({.source = {},
-                       .destination = view.reply_to,
-                       .reply_to = {},
-                       .id = {},
-                       .in_reply_to = view.answer_id(),
-                       .headers = {},
-                       .error = nullptr,
-                       .data = data},
-                      0, now, false);
+    of_.outlet.originate(
+        {.destination = view.reply_to, .in_reply_to = view.answer_id(), .data = data}, 0, now,
+        false);
 }
 
 }  // namespace jetway::router

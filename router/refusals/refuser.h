@@ -39,18 +39,18 @@ public:
     using IsReachable = std::function<bool(std::string_view address, base::Instant now)>;
 
     // All of these must outlive this object.
-    Refuser(const Options& options, ConnectionTable& connections, AccessCheck& access, Calls& calls,
-            const Reachability& machines, Counters& counters, RefusalListener& delivery,
-            Calls::Outlet& outlet, IsReachable is_reachable)
-        : options_(options),
-          connections_(connections),
-          access_(access),
-          calls_(calls),
-          machines_(machines),
-          counters_(counters),
-          delivery_(delivery),
-          outlet_(outlet),
-          is_reachable_(std::move(is_reachable)) {}
+    struct Parts {
+        const Options& options;
+        ConnectionTable& connections;
+        AccessCheck& access;
+        Calls& calls;
+        const Reachability& machines;
+        Counters& counters;
+        RefusalListener& delivery;
+        Calls::Outlet& outlet;
+        IsReachable is_reachable;
+    };
+    explicit Refuser(Parts parts) : of_(std::move(parts)) {}
 
     // Makes an error say that another attempt may have run.
     static void admit_copy(envelope::ErrorFields& error);
@@ -61,12 +61,12 @@ public:
 
     void refuse(const Transit& transit, Refusal refusal, std::string_view message,
                 base::Instant now, std::string_view cause = {}) {
-        refuse(transit, refusal, Ground::other, {std::string(message), cause}, options_.machine,
+        refuse(transit, refusal, Ground::other, {std::string(message), cause}, of_.options.machine,
                now);
     }
     // Refuses it as `forbidden` by an access rule. The error goes to its `source`.
     void deny(const Transit& transit, const base::Reason& why, base::Instant now) {
-        refuse(transit, Refusal::forbidden, Ground::access_rule, why, options_.machine, now);
+        refuse(transit, Refusal::forbidden, Ground::access_rule, why, of_.options.machine, now);
     }
     // Refuses a message with the reason for which another router has closed its flow.
     void refuse_for(const Transit& message, const envelope::ErrorFields& why, base::Instant now) {
@@ -76,7 +76,7 @@ public:
     void send_error(const Transit& message, envelope::ErrorFields error, bool is_sender_told,
                     base::Instant now);
     // Only counts the refusal, because the envelope goes on in another way, or is a repeat.
-    void drop(Refusal refusal) { ++counters_.refused[static_cast<std::size_t>(refusal)]; }
+    void drop(Refusal refusal) { ++of_.counters.refused[static_cast<std::size_t>(refusal)]; }
     // Refuses a frame that isn't an ENVELOPE: sends an error envelope to the connection itself.
     // `service` is the one that it is about; empty if there are several.
     void refuse_to(Connection& connection, Refusal refusal, std::string_view message,
@@ -103,15 +103,7 @@ private:
     void tell_sender(const Transit& hairpin, const envelope::ErrorFields& error, base::Instant now);
     bool may_answer(const Transit& transit, base::Instant now);
 
-    const Options& options_;
-    ConnectionTable& connections_;
-    AccessCheck& access_;
-    Calls& calls_;
-    const Reachability& machines_;
-    Counters& counters_;
-    RefusalListener& delivery_;
-    Calls::Outlet& outlet_;
-    IsReachable is_reachable_;
+    Parts of_;
     RefusalRecord record_;
     std::function<base::Instant()> clock_;
 };

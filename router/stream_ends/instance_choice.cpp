@@ -56,7 +56,7 @@ base::Result<ChosenInstance> InstanceChoice::choose(std::string_view destination
     envelope::EnvelopeView who;
     who.source = asker;
     const Decision decision = forwarding_.decider(who, now).for_stream(
-        forwarding_.destinations(), destination, Takes::streams, tried, wanted);
+        forwarding_.destinations, destination, Takes::streams, tried, wanted);
     if (decision.outcome == Decision::Outcome::refused) {
         return base::Error{std::string(refusal_code(decision.refusal)),
                            std::string(decision.message)};
@@ -84,7 +84,7 @@ bool InstanceChoice::has_sound_instance(const StreamTarget& target, std::string_
     envelope::EnvelopeView who;
     who.source = asker;
     const Decision decision = forwarding_.decider(who, now).for_stream(
-        forwarding_.destinations(), target.to, Takes::streams, tried, target.wanted);
+        forwarding_.destinations, target.to, Takes::streams, tried, target.wanted);
     return decision.outcome == Decision::Outcome::connected && decision.machine->is_sound();
 }
 

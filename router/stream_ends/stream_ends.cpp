@@ -67,8 +67,8 @@ base::Error StreamEnds::note_refused(const StreamTarget& target, const StreamCal
     // No missing member tells `doctor` of a service that has left with an ephemeral one.
     if (why.code == "no-route" && of_.options.keeps_members &&
         of_.forwarding.table().has_forgotten(target.to)) {
-        of_.forwarding.refusal_log().note(Refusal::no_route, target.to, caller.owner, "streams",
-                                          why.detail, of_.now);
+        of_.forwarding.refuser.record().log().note(Refusal::no_route, target.to, caller.owner,
+                                                   "streams", why.detail, of_.now);
     }
     return log_.note_refused(target.to, caller.owner, why);
 }
@@ -439,8 +439,8 @@ base::Result<void> StreamEnds::admit_to_instance(StreamEnd& end,
     if (const Refused why = why_forbidden(of_.options, use)) {
         log_.note_refused();
         log_.meter_refused(use.service);
-        of_.forwarding.refusal_log().note(Refusal::forbidden, use.service, use.owner, "streams",
-                                          *why, of_.now);
+        of_.forwarding.refuser.record().log().note(Refusal::forbidden, use.service, use.owner,
+                                                   "streams", *why, of_.now);
         return base::forbidden(*why);
     }
     const Registration* instance = of_.services.registrations().find(use.service, use.address);

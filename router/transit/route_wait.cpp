@@ -48,8 +48,7 @@ void RouteWait::restore(const LeftEnvelope& envelope, base::Instant now) {
     transit.arrived = now;
     transit.expires = now + Availability::restart_timeout;
     transit.is_protected = envelope.is_protected;
-    transit.job.role = envelope.job != 0 ? JobRole::owned : JobRole::none;
-    transit.job.id = envelope.job;
+    transit.job = {envelope.job, envelope.job != 0 ? JobRole::owned : JobRole::none};
     transit.delivery = envelope.delivery;
     if (envelope.job == 0 && transit.parse() == nullptr) {
         transit.sort = sort_of(transit.view, envelope.delivery.order != 0);

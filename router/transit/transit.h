@@ -98,10 +98,10 @@ struct Transit {
     TerminalId from = 0;  // the terminal where it came in; 0 if this router made it
     std::uint8_t flags = 0;
     std::uint8_t hops = 0;  // hops left
-    std::string_view pin;   // the machine that it is bound to; empty if there is none yet
-    base::ByteView body;
+    std::string_view pin{};  // the machine that it is bound to; empty if there is none yet
+    base::ByteView body{};
     const std::shared_ptr<base::Bytes>* owner = nullptr;
-    envelope::EnvelopeView view;  // the keys of `body`, once parse() has succeeded
+    envelope::EnvelopeView view{};  // the keys of `body`, once parse() has succeeded
     base::Instant arrived{};
     base::Instant expires = base::never;  // when it stops waiting for a route
     bool parsed = false;

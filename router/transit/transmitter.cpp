@@ -6,16 +6,16 @@ namespace jetway::router {
 
 namespace {
 
-// A probe stays behind the messages of its flow.
-ShareKey share_of(Transit& transit) {
+// A probe stays behind the messages of its flow, and a capability counts as its service.
+ShareKey share_of(Transit& transit, const Destinations& destinations) {
     if (transit.parse() != nullptr) {
         return {};
     }
     const std::hash<std::string_view> hash;
-    const std::string_view to = transit.view.destination;
-    const std::string probed = to.starts_with('?') ? envelope::probed_address(transit.view) : "";
+    const std::string probed = envelope::probed_address(transit.view);
+    const Destination to = destinations.look_up(probed.empty() ? transit.view.destination : probed);
     return {.sender = hash(transit.view.source) * 31 + hash(transit.pin),
-            .service = hash(envelope::split_address(probed.empty() ? to : probed).service)};
+            .service = hash(to.service != nullptr ? to.service->name : to.address.service)};
 }
 
 }  // namespace
@@ -63,7 +63,7 @@ bool Transmitter::send_in_turn(Neighbour& to, const envelope::Header& header, Tr
         queue.on_sent_whole(size, to.session);
         return true;
     }
-    const ShareKey key = share_of(transit);
+    const ShareKey key = share_of(transit, destinations_);
     if (size < FairQueue::large && queue.may_bypass(to.session) && !queue.has_earlier(key)) {
         return send_whole(to, header, transit, size, now);
     }

@@ -1,6 +1,5 @@
-// Transmitter: queues frames for services and neighbours.
+// Transmitter: queues frames for neighbours, and judges the queues of links and programs.
 //
-//   to a service ────► the output queue of its connection
 //   to a neighbour ──► the output queue of the connection that carries the link, and the link's
 //                      session, which keeps the frame until the neighbour has acknowledged it;
 //                      only the session while the link is suspended;
@@ -12,25 +11,19 @@
 
 #include "router/connections/connection.h"
 #include "router/links/neighbour.h"
+#include "router/table/route_table.h"
 #include "router/transit/transit.h"
 
 namespace jetway::router {
 
 class Transmitter {
 public:
-    // Both must outlive this object.
-    Transmitter(const terminal::Options& options, ConnectionTable& connections)
-        : options_(options), connections_(connections) {}
+    // All of these must outlive this object.
+    Transmitter(const terminal::Options& options, ConnectionTable& connections,
+                const Destinations& destinations)
+        : options_(options), connections_(connections), destinations_(destinations) {}
 
     // Queues an envelope. Returns false if the queue is full, or if the other end is gone.
-    bool send(Connection& to, const envelope::Header& header, const Transit& transit,
-              base::Instant now) {
-        if (!to.terminal.send(header, transit.body, transit.owner, now)) {
-            return false;
-        }
-        connections_.list_for_write(to);
-        return true;
-    }
     bool send(Neighbour& to, const envelope::Header& header, Transit& transit, base::Instant now);
 
     // The connection that takes a small frame for a link at once, without becoming congested. Or
@@ -115,6 +108,7 @@ private:
 
     const terminal::Options& options_;
     ConnectionTable& connections_;
+    const Destinations& destinations_;
     std::set<LinkId> backlogged_;  // links whose fair queue may have something to send
 };
 

@@ -132,7 +132,7 @@ void Carrier::finish() {
 Carriers::Carriers(io::Loop& loop, router::Router& router, OnReport on_report)
     : loop_(loop), router_(router), on_report_(std::move(on_report)), timer_(loop, [this] {
           // One write can take a slow listener longer than the router waits for its progress.
-          for (const auto& [id, since] : router_.forwarding().backpressure().congested_services()) {
+          for (const auto& [id, since] : router_.forwarding().backpressure.congested_services()) {
               const auto carrier = carriers_.find(id);
               if (carrier != carriers_.end() && router_.output(id) != nullptr) {
                   carrier->second->count_written(*router_.output(id));

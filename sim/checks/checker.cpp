@@ -137,7 +137,7 @@ void Checker::follow(const World& world, HostId from, std::uint32_t machine) {
 
 void Checker::check_bounds(const World& world, HostId id) {
     const router::Router& router = *world.host(id).router;
-    const router::Counters& c = router.forwarding().counters();
+    const router::Counters& c = router.forwarding().counters;
     const std::size_t waiting = router.forwarding().waiting();
     if (c.taken() != c.done() + waiting) {
         violate(world, world.host(id).name + ": envelopes are unaccounted for: " +
@@ -152,7 +152,7 @@ void Checker::check_bounds(const World& world, HostId id) {
     if (router.gossip().known_machines() > options.gossip.max_machines) {
         violate(world, world.host(id).name + ": more machines than limits.machines");
     }
-    if (router.forwarding().backpressure().held().waiting_bytes() >
+    if (router.forwarding().backpressure.held().waiting_bytes() >
         options.terminal.held + (1U << 20U)) {
         violate(world, world.host(id).name + ": more than limits.held waits");
     }
@@ -496,7 +496,7 @@ std::string Checker::unsettled(const World& world) {
                 return other.second != id && !ignored_.contains(other.first) &&
                        costs[other.second] < envelope::infinity;
             }));
-        const router::Backpressure& holds = world.host(id).router->forwarding().backpressure();
+        const router::Backpressure& holds = world.host(id).router->forwarding().backpressure;
         if (!holds.empty() || holds.sent_holds() > 0) {
             return name + " still holds " + std::to_string(holds.held().size()) +
                    " destinations, and has told " + std::to_string(holds.sent_holds()) + " to hold";

@@ -14,7 +14,7 @@ bool has_overflowed(const World& world) {
     constexpr auto overloaded = static_cast<std::size_t>(router::Refusal::overloaded);
     for (HostId host = 0; host < world.hosts(); ++host) {
         const router::Router* router = world.host(host).router.get();
-        if (router != nullptr && router->forwarding().counters().refused[overloaded] > 0) {
+        if (router != nullptr && router->forwarding().counters.refused[overloaded] > 0) {
             return true;
         }
     }

@@ -99,7 +99,7 @@ std::uint64_t Stage::returned() const {
     std::uint64_t sum = 0;
     for (HostId host = 0; host < world.hosts(); ++host) {
         const router::Router* router = world.host(host).router.get();
-        sum += router != nullptr ? router->forwarding().counters().returned : 0;
+        sum += router != nullptr ? router->forwarding().counters.returned : 0;
     }
     return sum;
 }

@@ -98,7 +98,7 @@ public:
 
 private:
     router::Delivery& delivery(std::size_t node) {
-        return const_cast<router::Delivery&>(net_.node(node).router->forwarding().delivery());
+        return const_cast<router::Delivery&>(net_.node(node).router->forwarding().delivery);
     }
     void pass(base::Duration time) {
         net_.settle(100);

@@ -193,10 +193,10 @@ void Net::turn(std::size_t index) {
 void Net::check(std::size_t index) const {
     const router::Router& router = *nodes_[index]->router;
     const router::Options& options = nodes_[index]->options;
-    const router::Counters& c = router.forwarding().counters();
+    const router::Counters& c = router.forwarding().counters;
     ensure(c.taken() == c.done() + router.forwarding().waiting(),
            "every envelope is accounted for");
-    ensure(router.forwarding().backpressure().held().waiting_bytes() <=
+    ensure(router.forwarding().backpressure.held().waiting_bytes() <=
                options.terminal.held + options.terminal.max_frame,
            "no more waits for who is held than limits.held");
     ensure(router.gossip().known_machines() <= options.gossip.max_machines,

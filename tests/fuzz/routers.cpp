@@ -135,7 +135,7 @@ private:
     // True if a queue was full. Then there may have been no room for the refusal, either.
     bool crowded() {
         for (std::size_t i = 0; i < net_.nodes(); ++i) {
-            const auto& refused = net_.node(i).router->forwarding().counters().refused;
+            const auto& refused = net_.node(i).router->forwarding().counters.refused;
             if (refused[static_cast<std::size_t>(router::Refusal::overloaded)] > 0) {
                 return true;
             }

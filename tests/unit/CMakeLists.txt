@@ -142,7 +142,7 @@ jetway_broken_test(router/delivery/outflows.cpp receipts JETWAY_WITHOUT_RECEIPTS
 jetway_broken_test(router/delivery/inflows.cpp numbers JETWAY_WITHOUT_NUMBERS)
 jetway_broken_test(router/delivery/flow_receivers.cpp ahead JETWAY_WITHOUT_AHEAD)
 # The libraries have those files in unity batches, and the first definition wins.
-foreach(rule backlogs mark doubt closing_breakers receipts numbers ahead)
+foreach(rule backlogs mark doubt once request_tags closing_breakers receipts numbers ahead)
   target_link_options(test_sim_without_${rule} PRIVATE LINKER:--allow-multiple-definition)
 endforeach()
 add_subdirectory(scenarios)

@@ -6,6 +6,7 @@ import signal
 import socket
 import subprocess
 import sys
+import threading
 import unittest.mock
 
 from tests.fixtures import harness
@@ -14,6 +15,7 @@ from tests.fixtures.harness import SLOW, TestCase, free_addresses, until
 from tests.fixtures.meshes.joined_mesh import JoinedMesh
 from tests.fixtures.programs.tcp_service import Service, echo, read_all, reset
 from tests.fixtures.releases import WithRelease
+from tests.system.mixed_mesh.libraries import driver
 
 MACHINES = ["old-1", "new-1", "old-2", "new-2"]
 DIRECTIONS = [("old", "new"), ("new", "old")]
@@ -22,6 +24,41 @@ access:
   for-old: {call: [old], offer: [new]}
   for-new: {call: [new], offer: [old]}
 """
+
+
+class Program(threading.Thread):
+    """A program with a library of the last release. It serves `name`, and calls `other` again and again."""
+
+    def __init__(self, language, router, name, other):
+        super().__init__(daemon=True)
+        self.other, self.results, self.runs, self.is_wanted = other, [], [], True
+        self.process = subprocess.Popen(driver(language), cwd=releases.source(releases.LAST), text=True,
+                                        env={**os.environ, "JETWAY_SOCKET": str(router.socket)},
+                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        self.do("connect", timeout=30 * SLOW)
+        self.do("serve", call="serve", name=name, handler="echo")
+        self.start()
+
+    def do(self, what, **keys):
+        print(json.dumps({"do": what, **keys}), file=self.process.stdin, flush=True)
+
+    def call(self):
+        self.do("threads", call="load", to=self.other, threads=2, requests=10)
+
+    def run(self):
+        for line in map(json.loads, self.process.stdout):
+            if line.get("event") == "handling":
+                self.runs.append(line["call_id"])
+            elif line.get("call") == "load":
+                self.results.append(line.get("data", line))
+                if self.is_wanted:
+                    self.call()
+
+    def close(self):
+        self.is_wanted = False
+        with self.process:
+            self.process.kill()
+            self.join()
 
 
 class Line(WithRelease, TestCase):
@@ -240,6 +277,46 @@ class Joined(WithRelease):
             self.await_service(setter, "work")
             self.succeeds(self.jetway(setter, "policy", "work", *policy.split()))
             until(lambda policy=policy: self.policies() == {policy}, 30, policy)
+
+    def test_reruns_outside_a_pool_wait_for_the_last_upgrade(self):
+        self.world.serve(self.routers["new"], "work")
+        file = self.world.write("mesh.yml", "services: [{name: other, policy: nearest, reruns: 1}]\n")
+        if self.is_hub_old:
+            self.upgrade("hub")
+            self.await_settled(30)
+        self.await_service("hub", "work")
+        for refused in (self.jetway("hub", "policy", "work", "nearest", "reruns=1"), self.apply(file)):
+            self.assertNotEqual(refused.returncode, 0)
+            self.assertIn("old runs 0.6.0", refused.stderr)
+        self.upgrade("old")
+        self.await_settled(30)
+        until(lambda: self.jetway("hub", "policy", "work", "nearest", "reruns=1").returncode == 0, 30, "the policy")
+        self.assertIn("in force at 3 of 3", self.succeeds(self.apply(file)))
+
+    def test_no_request_fails_or_runs_twice_in_a_rolling_upgrade(self):
+        programs = []
+        for language in ("python", "javascript", "cpp"):
+            for here, there in DIRECTIONS:
+                programs.append(Program(language, self.routers[here], f"{language}-{here}", f"{language}-{there}"))
+                self.addCleanup(programs[-1].close)
+            for here, there in DIRECTIONS:
+                self.await_service(here, f"{language}-{there}")
+
+        def await_answers():
+            for program in programs:
+                enough = len(program.results) + 3
+                until(lambda program=program, enough=enough: len(program.results) >= enough, 60, program.other)
+
+        for program in programs:
+            program.call()
+        await_answers()
+        for machine in sorted(self.old):
+            self.upgrade(machine)
+            await_answers()
+        for program in programs:
+            self.assertEqual([result for result in program.results if result != 20], [], program.other)
+            runs = program.runs[:]
+            self.assertEqual(len(set(runs)), len(runs), program.other)
 
     def test_policies_cross_and_outlive_the_upgrade(self):
         self.routers["old"].ask("register", service="work", address=f"tcp://127.0.0.1:{self.service.port}")

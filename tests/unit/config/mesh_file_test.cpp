@@ -137,7 +137,7 @@ TEST_SUITE("config.mesh_file") {
                   .text() == "pool wait=10m lost_after=2m reruns=2");
         for (const std::string keys :
              {"policy: pool wait=10m", "policy: pool lost_after=2m", "policy: pool reruns=2",
-              "reruns: 2", "policy: random, lost_after: 10m", "policy: pool, reruns: yes",
+              "lost_after: 2m", "policy: random, lost_after: 10m", "policy: pool, reruns: yes",
               "policy: pol, reruns: 2"}) {
             CAPTURE(keys);
             CHECK(parse_mesh_file("services: [{name: a, " + keys + "}]").problems.size() == 1);

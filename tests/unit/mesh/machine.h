@@ -49,10 +49,10 @@ public:
         peering_.send_acks(now_);
         forwarding_.on_deadline(now_);
         forwarding_.turn(now_);
-        forwarding_.send_pieces(now_);
+        forwarding_.transmitter.send_pieces(forwarding_.neighbours, now_);
     }
 
-    const Counters& counters() const { return forwarding_.counters(); }
+    const Counters& counters() const { return forwarding_.counters; }
 
 private:
     // Routes and services reach the table only here, between two envelopes.
@@ -98,11 +98,11 @@ private:
             case envelope::Kind::ack:
                 return peering_.on_ack(peer, frame.body, now_);
             case envelope::Kind::hold:
-                return forwarding_.backpressure().held().on_hold(
+                return forwarding_.backpressure.held().on_hold(
                     *link, envelope::read_hold(frame.body).value_or(""), now_,
                     envelope::read_allowance(frame.body));
             case envelope::Kind::resume:
-                return forwarding_.backpressure().held().on_resume(
+                return forwarding_.backpressure.held().on_resume(
                     *link, envelope::read_hold(frame.body).value_or(""), now_);
             default:
                 return;
@@ -130,9 +130,11 @@ private:
     RouteTable table_{options_.machine};
     Availability availability_{options_, table_};
     Paths paths_{peering_.neighbours(), table_, gossip_};
-    Forwarding forwarding_{options_, connections_,  peering_.neighbours(),   table_, paths_,
-                           calls_,   availability_, services_.attachments(), {}};
-    Calls calls_{options_, connections_, forwarding_.destinations(), forwarding_.counters(), forwarding_.outlet()};
+    Forwarding forwarding_{{options_, connections_, peering_.neighbours(), table_, paths_, calls_,
+                            availability_, services_.attachments()},
+                           {}};
+    Calls calls_{options_, connections_, forwarding_.destinations, forwarding_.counters,
+                 forwarding_.outlet};
 };
 
 }  // namespace jetway::router

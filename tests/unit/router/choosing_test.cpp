@@ -89,7 +89,10 @@ TEST_SUITE("router.choosing") {
             ++shares[chosen->machine];
             const base::Instant since = three.mesh.now;
             three.mesh.wait(takes.at(chosen->machine));
-            three.mesh["a"].on_connected("web", chosen->id, "me", true, since, three.mesh.now);
+            three.mesh["a"]
+                .stream_ends(three.mesh.now)
+                .choice()
+                .on_outcome("web", chosen->id, "me", true, since, three.mesh.now);
         }
         CHECK(shares["b"] >= 90);
         CHECK(shares.size() == 3);
@@ -140,8 +143,10 @@ TEST_SUITE("router.choosing") {
         const auto connect = [&](const std::string& asker, bool good) {
             const auto chosen = three.mesh["a"].choose_instance("web", asker);
             REQUIRE(chosen);
-            three.mesh["a"].on_connected("web", chosen->id, asker, good, three.mesh.now,
-                                         three.mesh.now);
+            three.mesh["a"]
+                .stream_ends(three.mesh.now)
+                .choice()
+                .on_outcome("web", chosen->id, asker, good, three.mesh.now, three.mesh.now);
             return chosen->machine;
         };
         CHECK(connect("ann", false) == "a");

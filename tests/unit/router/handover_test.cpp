@@ -109,7 +109,7 @@ TEST_SUITE("router.handover") {
         REQUIRE(router.hand_over_clients(mesh.now));
         mesh.wait(milliseconds(10));
         CHECK(caller.take(Kind::returned).size() == 1);
-        const Counters& counters = router.forwarding().counters();
+        const Counters& counters = router.forwarding().counters;
         CHECK(counters.handed_over == 2);
         CHECK(counters.refused_in_all() == 0);
         CHECK(counters.taken() == counters.done());

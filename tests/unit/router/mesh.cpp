@@ -166,7 +166,7 @@ void Mesh::flush(Node& of, TerminalId id) {
 void Mesh::turn(Node& of) {
     Router& router = *of.router;
     router.end_turn(now);
-    const Counters& c = router.forwarding().counters();
+    const Counters& c = router.forwarding().counters;
     CHECK(c.taken() == c.done() + router.forwarding().waiting());
     Router::Effects effects = router.take_effects();
     for (const Backpressure::Pause& pause : effects.pauses) {
@@ -350,7 +350,7 @@ void Mesh::wait(base::Duration duration) {
 }
 
 std::uint64_t refused(Mesh& mesh, Refusal why) {
-    return mesh["a"].forwarding().counters().refused[static_cast<std::size_t>(why)];
+    return mesh["a"].forwarding().counters.refused[static_cast<std::size_t>(why)];
 }
 
 void line(Mesh& mesh, const std::function<void(Options&)>& change_a,

@@ -34,7 +34,7 @@ TEST_SUITE("router.mesh") {
         got = asker.envelopes();
         REQUIRE(got.size() == 1);
         CHECK(got[0].data() == "answer");
-        CHECK(mesh["b"].forwarding().counters().forwarded == 2);
+        CHECK(mesh["b"].forwarding().counters.forwarded == 2);
     }
 
     TEST_CASE("the hop limit is enough for the distance or the router where it ends says so") {

@@ -325,7 +325,7 @@ Stage::Done Stage::counters(Words& words) {
         return host ? usage("it doesn't run") : host.error();
     }
     const router::Forwarding& forwarding = world().host(*host).router->forwarding();
-    const router::Counters& counters = forwarding.counters();
+    const router::Counters& counters = forwarding.counters;
     std::string line = "received " + std::to_string(counters.received) + ", originated " +
                        std::to_string(counters.originated) +
                        (counters.returned > 0 ? ", returned " + std::to_string(counters.returned)

@@ -116,7 +116,7 @@ TEST_SUITE("sim.backpressure") {
         mesh.flood(mesh.program(0, "camera"), "video", 100'000, milliseconds(1), 120);
         mesh.pass(seconds(1));
         CHECK(mesh.sends == 120);
-        CHECK(mesh.at(0).forwarding().counters().holds_sent == 0);
+        CHECK(mesh.at(0).forwarding().counters.holds_sent == 0);
     }
 
     TEST_CASE("messages that queue before a thin line keep their order through a restart") {
@@ -285,9 +285,9 @@ TEST_SUITE("sim.backpressure") {
         mesh.pass(seconds(7));  // they wait for a successor
         CHECK(mesh.errors == decltype(mesh.errors){{"link-lost", 1}, {"no-instance", 497}});
         const router::Forwarding& last = mesh.at(2).forwarding();
-        CHECK(last.counters().discarded == 498);
-        CHECK(last.backlogs().results().at("video").handled() == 2);
-        CHECK(last.refusal_log().rows().size() == 2);
+        CHECK(last.counters.discarded == 498);
+        CHECK(last.backlogs.results().at("video").handled() == 2);
+        CHECK(last.refuser.record().log().rows().size() == 2);
     }
 }
 

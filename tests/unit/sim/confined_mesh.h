@@ -264,7 +264,7 @@ inline std::map<std::string, Attack> attacks() {
                          .notice = "direct",
                          .flags = envelope::flag::trace});
     all["notice of another router"] = [](Mesh& mesh) {
-        const auto& taken = mesh.world.host(mesh.victim).router->forwarding().counters().by_router;
+        const auto& taken = mesh.world.host(mesh.victim).router->forwarding().counters.by_router;
         const std::uint64_t before = taken;
         mesh.post({.destination = mesh.at_victim("router"),
                    .source = "router@other",

@@ -38,7 +38,7 @@ TEST_SUITE("sim.confined") {
         for (const router::RequestKind& kind : router::request_kinds()) {
             CAPTURE(kind.name);
             Mesh mesh(Mesh::Way::tunnel);
-            const router::Counters& counters = mesh.world.host(app).router->forwarding().counters();
+            const router::Counters& counters = mesh.world.host(app).router->forwarding().counters;
             const std::uint64_t taken = counters.by_router;
             mesh.post(control_request(mesh, kind.name));
             CHECK(counters.by_router == taken);

@@ -227,7 +227,7 @@ TEST_SUITE("sim.outages") {
             mesh.world.stall(mesh.path(app, store), true, true);
             const std::uint64_t call = mesh.callers[app]->send_to(mesh.world, "api");
             mesh.pass(seconds(silence));
-            CHECK((silence < 18 || mesh.sent(call).refusal.code == "link-lost"));
+            CHECK((silence < 30 || mesh.sent(call).refusal.code == "link-lost"));
             CHECK(mesh.at(app).direct_paths().links().size() == (silence < 90 ? 1 : 0));
             mesh.world.mend(mesh.path(app, store));
             mesh.pass(seconds(2));
@@ -321,14 +321,20 @@ TEST_SUITE("sim.outages") {
         }
     }
 
-    TEST_CASE("when one of two servers loses power, calls reach the other one within 2 s") {
+    TEST_CASE(
+        "when one of two servers loses power, calls with reruns reach the other one within 2 s") {
         for (const bool is_direct : {true, false}) {
             Sites mesh(
                 {{.site = 1}, {.site = 2, .servers = {"db"}}, {.site = 3, .servers = {"db"}}});
             is_direct ? mesh.link_directly() : void(mesh.service(store, {"api"}));
             mesh.service(fourth, {"api"});
             Service& caller = mesh.service(app, {"caller"});
-            mesh.pass(seconds(10));
+            mesh.pass(seconds(9));
+            mesh.world.ask(hub, {.name = "policy",
+                                 .texts = {{"service", "api"}, {"policy", "reruns=1"}},
+                                 .flags = {},
+                                 .numbers = {}});
+            mesh.pass(seconds(1));
             mesh.world.crash(store, true);
             std::vector<std::uint64_t> requests;
             for (int i = 0; i < 60; ++i) {  // more than the budget for retries

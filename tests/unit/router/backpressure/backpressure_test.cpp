@@ -19,14 +19,14 @@ public:
     base::Instant now{seconds(1)};
     ConnectionTable connections;
     NeighbourTable neighbours;
-    Transmitter transmitter{options, connections};
     RouteTable table{"a"};
     Destinations destinations{table};
+    Transmitter transmitter{options, connections, destinations};
     Counters counters;
     gossip::Gossip gossip{{}, "a", 1};
     Paths paths{neighbours, table, gossip};
-    Backpressure backpressure{options,     connections,  neighbours, paths,
-                              transmitter, destinations, counters};
+    Backpressure backpressure{
+        {options, connections, neighbours, paths, transmitter, destinations, counters}};
     Neighbour& b = neighbours.add("b", {});
     Addresses sent_on;  // pins of envelopes that have waited and were then sent
     Addresses refused;  // pins of envelopes that have waited too long
@@ -103,7 +103,7 @@ public:
     void deliver(const Connection& from, std::string_view to, Connection& taker,
                  std::size_t size = 100) {
         Envelope sent = envelope(from, to, size);
-        REQUIRE(transmitter.send(taker, {.pin = {}}, sent.transit, now));
+        REQUIRE(taker.terminal.send({.pin = {}}, sent.transit.body, nullptr, now));
         backpressure.on_queued(taker, sent.transit, now);
     }
     HeldDestinations::Keeping keep(const Connection& from, std::string_view to,

@@ -56,9 +56,9 @@ TEST_SUITE("router.flow") {
         const std::size_t sent = send_until_held(mesh, asker, "slow");
         CHECK(sent > queue / 4 / 1'100);
         CHECK(sent < queue / 2 / 1'000);
-        CHECK(mesh["c"].forwarding().backpressure().sent_holds() == 1);
-        CHECK(mesh["b"].forwarding().backpressure().held().find("c", "slow") != nullptr);
-        CHECK(mesh["a"].forwarding().backpressure().held().find("c", "slow") != nullptr);
+        CHECK(mesh["c"].forwarding().backpressure.sent_holds() == 1);
+        CHECK(mesh["b"].forwarding().backpressure.held().find("c", "slow") != nullptr);
+        CHECK(mesh["a"].forwarding().backpressure.held().find("c", "slow") != nullptr);
 
         // Other services on the same machine and over the same links aren't affected.
         for (int i = 0; i < 200; ++i) {
@@ -74,7 +74,7 @@ TEST_SUITE("router.flow") {
         CHECK(mesh["a"].forwarding().waiting() == 2);
         CHECK(mesh["b"].forwarding().waiting() == 1);  // because of this one, b sent HOLD to a
 
-        const Passage& passage = mesh["a"].forwarding().passage();
+        const Passage& passage = mesh["a"].forwarding().passage;
         CHECK(passage.late == 0);
         slow.reading = true;
         mesh.wait(milliseconds(50));
@@ -82,12 +82,12 @@ TEST_SUITE("router.flow") {
         CHECK(got.size() == sent + 1);
         CHECK(got.back().data() == "late");
         CHECK(passage.late == 2);
-        CHECK(passage.counted + passage.late == mesh["a"].forwarding().counters().done());
+        CHECK(passage.counted + passage.late == mesh["a"].forwarding().counters.done());
         CHECK(addresses(asker, Kind::resume) == Addresses{"slow"});
         CHECK(count(asker.envelopes()) == 0);
         for (const char* name : {"a", "b", "c"}) {
-            CHECK(mesh[name].forwarding().backpressure().empty());
-            CHECK(mesh[name].forwarding().backpressure().sent_holds() == 0);
+            CHECK(mesh[name].forwarding().backpressure.empty());
+            CHECK(mesh[name].forwarding().backpressure.sent_holds() == 0);
         }
     }
 
@@ -143,7 +143,7 @@ TEST_SUITE("router.flow") {
         CHECK(count(asker.envelopes(), "timeout") == 0);
         mesh.wait(seconds(2));
         CHECK(count(asker.envelopes(), "timeout") >= 1);
-        CHECK(mesh["a"].forwarding().passage().waiting.sum() >= 29'000'000);
+        CHECK(mesh["a"].forwarding().passage.waiting.sum() >= 29'000'000);
         CHECK(addresses(asker, Kind::resume) == Addresses{"slow"});
         CHECK(mesh["a"].forwarding().waiting() == 0);
     }
@@ -209,7 +209,7 @@ TEST_SUITE("router.flow") {
             mesh.run();
         }
         CHECK(mesh.unread("a") > 200'000);
-        CHECK(mesh["a"].forwarding().counters().refused_in_all() == 0);
+        CHECK(mesh["a"].forwarding().counters.refused_in_all() == 0);
         slow.reading = true;
         for (int i = 0; i < 40; ++i) {
             mesh.wait(milliseconds(20));
@@ -280,8 +280,8 @@ TEST_SUITE("router.flow") {
         mesh.interrupt("b", "c");
         mesh.wait(milliseconds(600));
         CHECK(mesh["b"].neighbours().to("c")->resumed == 1);
-        REQUIRE(mesh["b"].forwarding().backpressure().held().find("c", "slow") != nullptr);
-        CHECK_FALSE(mesh["b"].forwarding().backpressure().held().find("c", "slow")->ending);
+        REQUIRE(mesh["b"].forwarding().backpressure.held().find("c", "slow") != nullptr);
+        CHECK_FALSE(mesh["b"].forwarding().backpressure.held().find("c", "slow")->ending);
         CHECK(addresses(asker, Kind::resume).empty());
     }
 
@@ -298,7 +298,7 @@ TEST_SUITE("router.flow") {
         peer.say(Kind::hold, Bytes{0xc0});
         peer.say(Kind::resume, body);
         mesh.run();
-        CHECK(mesh["a"].forwarding().backpressure().empty());
+        CHECK(mesh["a"].forwarding().backpressure.empty());
         CHECK_FALSE(peer.closed());
     }
 }

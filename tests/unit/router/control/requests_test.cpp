@@ -55,15 +55,16 @@ struct Desk {
     RouteTable table{"a"};
     Availability availability{options, table};
     Paths paths{neighbours, table, gossip};
-    Forwarding forwarding{options, connections,  neighbours,  table, paths,
-                          calls,   availability, attachments, {}};
-    Calls calls{options, connections, forwarding.destinations(), forwarding.counters(), forwarding.outlet()};
+    Forwarding forwarding{
+        {options, connections, neighbours, table, paths, calls, availability, attachments}, {}};
+    Calls calls{options, connections, forwarding.destinations, forwarding.counters,
+                forwarding.outlet};
     History history{100, first};
     Traffic traffic;
     EventFeed feed;
     jetway::services::LocalServices local_services;
-    Farm farm{{options, connections, forwarding.destinations(), availability, local_services,
-               forwarding.counters(), calls, forwarding.outlet(), feed.reports()},
+    Farm farm{{options, connections, forwarding.destinations, availability, local_services,
+               forwarding.counters, calls, forwarding.outlet, feed.reports()},
               first};
     Revocations revocations;
     Services services;

@@ -73,14 +73,14 @@ public:
     bool decided_right(const std::string& to) {
         // No change is pending here, so decide() uses the same table as the forwarding below.
         const std::map<TerminalId, std::uint64_t> before = frames_out();
-        const Counters c = router_.forwarding().counters();
+        const Counters c = router_.forwarding().counters;
         const std::size_t waited = router_.forwarding().waiting();
         Bytes headers;
         envelope::Packer(headers).map(1).text("user").text("u" + std::to_string(random_.below(20)));
         envelope::EnvelopeView asked_for;
         asked_for.source = asker_->address();
         asked_for.headers = headers;
-        const Decision decision = router_.forwarding().decide(to, mesh_.now, &asked_for);
+        const Decision decision = router_.forwarding().binder.decide(to, mesh_.now, &asked_for);
         const Bytes frame = frame_to(to, headers);
         by_policy += decision.chosen() != nullptr ? 1U : 0U;
         const TerminalId own = asker_terminal();
@@ -92,7 +92,7 @@ public:
                 grown[terminal] = frames - (was == before.end() ? 0 : was->second);
             }
         }
-        const Counters& d = router_.forwarding().counters();
+        const Counters& d = router_.forwarding().counters;
         outcomes[static_cast<std::size_t>(decision.outcome)]++;
         switch (decision.outcome) {
             case Decision::Outcome::delivered:

@@ -31,7 +31,7 @@ TEST_SUITE("router.answers") {
         CHECK(refused(mesh, Refusal::no_route) == 0);
         mesh.add("b", {"a"});
         mesh.wait(seconds(1));
-        CHECK(mesh["b"].forwarding().counters().by_loopback == 1);
+        CHECK(mesh["b"].forwarding().counters.by_loopback == 1);
         CHECK(refused(mesh, Refusal::no_route) == 1);
     }
 
@@ -100,8 +100,9 @@ TEST_SUITE("router.answers") {
         mesh.run();
         b.send(fields("gpu@a", "x@b", "router@a"), 0, 9, "a");
         CHECK(gpu.envelopes().empty());
-        CHECK(mesh["a"].forwarding().counters().refused[static_cast<std::size_t>(
-                  Refusal::bad_envelope)] == 1);
+        CHECK(mesh["a"]
+                  .forwarding()
+                  .counters.refused[static_cast<std::size_t>(Refusal::bad_envelope)] == 1);
         b.send(fields("gpu@a", "router@a"), 0, 9, "a");
         CHECK(in_reply_to_of(gpu.only()) == zero);
         b.send(fields("gpu@a", "x@b", "y@b"), 0, 9, "a");

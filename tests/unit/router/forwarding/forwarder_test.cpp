@@ -153,7 +153,7 @@ TEST_SUITE("router.forwarder") {
             }
         }
         CHECK(asker.envelopes().empty());
-        const Counters& counters = mesh["a"].forwarding().counters();
+        const Counters& counters = mesh["a"].forwarding().counters;
         CHECK(counters.originated == 0);
         CHECK(counters.delivered == 10);
     }
@@ -175,7 +175,7 @@ TEST_SUITE("router.forwarder") {
         CHECK(got[0].pin == "b");
         CHECK(got[0].flags == 0);
         CHECK(got[0].hops == 8);
-        CHECK(got[1].flags == flag::reroutable);
+        CHECK(got[1].flags == 0);
         CHECK(got[1].hops == 4);
         CHECK(got[2].flags == 0);
     }

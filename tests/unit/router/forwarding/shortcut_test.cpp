@@ -68,9 +68,9 @@ std::vector<std::string> traffic_of(std::uint64_t seed, bool takes_shortcuts) {
         }
     }
     for (const char* machine : {"a", "b", "c"}) {
-        const Counters& counters = mesh[machine].forwarding().counters();
+        const Counters& counters = mesh[machine].forwarding().counters;
         for (const std::uint64_t count : {counters.received, counters.forwarded, counters.delivered,
-                                          mesh[machine].forwarding().passage().hops[2]}) {
+                                          mesh[machine].forwarding().passage.hops[2]}) {
             seen.push_back(std::to_string(count));
         }
         seen.push_back(mesh[machine].tracer().queue().take("router", machine).request);

@@ -58,7 +58,7 @@ TEST_SUITE("router.pieces") {
         CHECK(link.resume() == Sizes{100'000, 900'000});
     }
 
-    TEST_CASE("an envelope to a capability keeps its place among all of its sender") {
+    TEST_CASE("an envelope to a capability keeps its place among those to its service") {
         PausedLink link;
         link.resume();
         envelope::Hello hello;

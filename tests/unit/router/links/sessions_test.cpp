@@ -99,7 +99,7 @@ TEST_SUITE("router.sessions") {
     }
 
     TEST_CASE(
-        "after dead_after a suspended link is dead at both ends, and what it held is link-lost") {
+        "after dead_after a suspended link is dead at both ends, and what it held has not run") {
         Mesh mesh;
         mesh.add("a", {"b"});
         mesh.add("b");
@@ -116,8 +116,7 @@ TEST_SUITE("router.sessions") {
         mesh.wait(milliseconds(1));
         CHECK(mesh["a"].neighbours().size() == 0);
         CHECK(mesh["b"].neighbours().size() == 0);
-        CHECK(asker.error() == "link-lost");
-        CHECK(mesh["a"].forwarding().counters().returned == 1);
+        CHECK(asker.error() == "no-route");
         mesh.mend("a", "b");
         mesh.wait(seconds(6));
         CHECK(link(mesh, "a", "b").session.sent() == 0);  // a new session
@@ -133,7 +132,7 @@ TEST_SUITE("router.sessions") {
         CHECK(mesh["a"].neighbours().size() == 0);
     }
 
-    TEST_CASE("what a dead neighbour hadn't acknowledged goes another way, marked") {
+    TEST_CASE("what a dead neighbour hadn't acknowledged goes another way, and arrives once") {
         for (const std::string_view to : {"gpu", "gpu@d"}) {
             Mesh mesh;
             mesh.add("a", {"b", "c"});
@@ -152,47 +151,13 @@ TEST_SUITE("router.sessions") {
             const std::vector<Got> got = gpu.envelopes();
             CHECK(order(got) == in_order());
             for (const Got& one : got) {
-                CHECK((one.flags & envelope::flag::possible_duplicate) != 0);
+                CHECK((one.flags & envelope::flag::possible_duplicate) == 0);
             }
             CHECK(asker.envelopes().empty());
         }
     }
 
-    TEST_CASE("the refusal of a request whose copy went another way becomes link-lost") {
-        Mesh mesh;
-        mesh.add("a", {"b", "c"});
-        mesh.add("b", {"c"});
-        mesh.add("c");
-        Peer& gpu = mesh.service("b", {"gpu"});
-        Peer& caller = mesh.service("a");
-        mesh.wait(milliseconds(400));
-        mesh.silence("a", "b");
-        caller.send("gpu", "copied", 1);
-        mesh.wait(seconds(2));
-        caller.send("gpu", "sent once", 2);
-        mesh.run();
-        REQUIRE(gpu.envelopes().size() == 2);
-
-        Peer& relay = mesh.connect("a", Entry::network_listener);
-        relay.hello_router("d");
-        const auto code_after_refusal = [&](std::uint64_t request, const std::string& code) {
-            const Bytes id = number(request);
-            const envelope::ErrorFields error{code, "refused", "d", "gpu"};
-            envelope::EnvelopeFields refusal;
-            refusal.source = "router@d";
-            refusal.destination = caller.address();
-            refusal.in_reply_to = id;
-            refusal.error = &error;
-            relay.send(refusal, 0, 8, "a");
-            mesh.run();
-            return caller.error();
-        };
-        CHECK(code_after_refusal(1, "no-route") == "link-lost");
-        CHECK(code_after_refusal(1, "forbidden") == "forbidden");
-        CHECK(code_after_refusal(2, "no-route") == "no-route");
-    }
-
-    TEST_CASE("what had no machine in its destination goes to another instance") {
+    TEST_CASE("what was never written, and names no machine, goes to another instance") {
         Mesh mesh;
         mesh.add("a", {"b", "c"});
         mesh.add("b");
@@ -201,7 +166,8 @@ TEST_SUITE("router.sessions") {
         Peer& near = mesh.service("b", {"gpu"});
         mesh.wait(milliseconds(100));
         Peer& asker = mesh.service("a");
-        mesh.silence("a", "b");
+        mesh.unreachable("a", "b");
+        mesh.run();
         asker.send("gpu");
         Peer& far = mesh.service("c", {"gpu"});
         mesh.wait(seconds(2));

@@ -172,7 +172,7 @@ TEST_SUITE("router.stream_connections") {
         second.send("router@a", "x", 1);
         second.say(Kind::ping, text("value"));
         CHECK(second.take(Kind::pong).size() == 1);
-        CHECK(t.mesh["a"].forwarding().counters().received == 0);
+        CHECK(t.mesh["a"].forwarding().counters.received == 0);
         CHECK(t.mesh["a"].neighbours().to("b")->session.received() == 0);
     }
 

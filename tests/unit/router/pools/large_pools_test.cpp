@@ -74,9 +74,9 @@ TEST_SUITE("router.large_pools") {
         const auto envelopes_per_worker = [](std::size_t workers) {
             StarFarm farm(workers, workers / 3);
             farm.submit_each(100);
-            const std::uint64_t before = farm.mesh["hub"].forwarding().counters().forwarded;
+            const std::uint64_t before = farm.mesh["hub"].forwarding().counters.forwarded;
             farm.work(16);
-            return (farm.mesh["hub"].forwarding().counters().forwarded - before) / workers;
+            return (farm.mesh["hub"].forwarding().counters.forwarded - before) / workers;
         };
         CHECK(envelopes_per_worker(30) <= envelopes_per_worker(6) * 11 / 10);
     }

@@ -128,7 +128,7 @@ TEST_SUITE("router.refusals") {
             asker.send("nobody");
         }
         CHECK(asker.envelopes().size() == 3);
-        CHECK(mesh["a"].forwarding().counters().errors_suppressed == 7);
+        CHECK(mesh["a"].forwarding().counters.errors_suppressed == 7);
         CHECK(refused(mesh, Refusal::no_route) == 10);
         other.send("nobody");
         CHECK(other.envelopes().size() == 1);

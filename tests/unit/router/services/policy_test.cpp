@@ -93,12 +93,17 @@ TEST_SUITE("balance.policy") {
         }
     }
 
-    TEST_CASE("only a pool has lost_after and reruns, and every policy has wait") {
+    TEST_CASE("only a pool has lost_after, and every policy has wait and reruns") {
         const Policy pool = *parse_policy("pool wait=10m lost_after=2m reruns=2 timeout=5s");
         CHECK(*parse_policy("pool", pool) == pool);
         CHECK(parse_policy("nearest", pool)->text() == "nearest timeout=5s");
-        CHECK(parse_policy("reruns=2").error().detail ==
-              "`reruns` needs the policy `pool`, not `nearest`");
+        CHECK(parse_policy("lost_after=1m").error().detail ==
+              "`lost_after` needs the policy `pool`, not `nearest`");
+        const Policy rerunning = *parse_policy("random", *parse_policy("reruns=2"));
+        CHECK(rerunning.text() == "random reruns=2");
+        CHECK(why_too_new(rerunning, "old"));
+        CHECK_FALSE(why_too_new(rerunning, ""));
+        CHECK_FALSE(why_too_new(pool, "old"));
         CHECK_FALSE(parse_policy("random lost_after=1m", pool));
         const Policy waiting = *parse_policy("random wait=1m", pool);
         CHECK(waiting.text() == "random timeout=5s wait=1m");

@@ -82,11 +82,11 @@ struct PathsOfA {
     gossip::Gossip gossip{{}, "a", 1};
     RouteTable table{"a"};
     Paths paths{neighbours, table, gossip};
-    Transmitter transmitter{options, connections};
     Destinations destinations{table};
+    Transmitter transmitter{options, connections, destinations};
     Counters counters;
-    Backpressure backpressure{options,     connections,  neighbours, paths,
-                              transmitter, destinations, counters};
+    Backpressure backpressure{
+        {options, connections, neighbours, paths, transmitter, destinations, counters}};
     Neighbour& link = neighbours.add("b", {});
 };
 
