@@ -6,13 +6,14 @@ namespace jetway::router {
 
 namespace {
 
-// A probe stays behind the messages of its flow, and a capability counts as its service.
+// A capability counts as its service. So does that of a probe, which stays behind its flow's messages.
 ShareKey share_of(Transit& transit, const Destinations& destinations) {
     if (transit.parse() != nullptr) {
         return {};
     }
     const std::hash<std::string_view> hash;
-    const std::string probed = envelope::probed_address(transit.view);
+    const std::string probed =
+        transit.view.destination.starts_with('?') ? envelope::probed_address(transit.view) : "";
     const Destination to = destinations.look_up(probed.empty() ? transit.view.destination : probed);
     return {.sender = hash(transit.view.source) * 31 + hash(transit.pin),
             .service = hash(to.service != nullptr ? to.service->name : to.address.service)};

@@ -190,7 +190,8 @@ TEST_SUITE("layers") {
     }
 
     TEST_CASE("only the first router's class binds: those of the other routers don't include it") {
-        for (const char* name : {"forwarder", "deliverer", "flow_entrance", "parts"}) {
+        for (const char* name :
+             {"forwarder", "deliverer", "flow_entrance", "clearance", "waiting"}) {
             for (const char* ending : {".h", ".cpp"}) {
                 const auto all = lines(root / "router/forwarding" / (std::string(name) + ending));
                 REQUIRE_FALSE(all.empty());

@@ -79,12 +79,12 @@ struct Shop : Scenario {
 TEST_SUITE("sim.once") {
     TEST_CASE("behind a stalled link, calls take another route at once, and each runs once") {
         for (const bool is_first_call : {false, true}) {
-            for (const bool stalls_back : {false, true}) {
+            for (const bool stalls_both : {false, true}) {
                 Shop shop(Scenario::linked(3, {{0, 1}, {0, 2}, {1, 2}}));
                 shop.serve(1);
                 for (int i = 0; i < 20; ++i) {
                     if (i == (is_first_call ? 0 : 3)) {
-                        shop.world.stall(0, !stalls_back, stalls_back);
+                        shop.world.stall(0, true, stalls_both);
                     }
                     shop.request();
                     shop.send();
@@ -194,12 +194,14 @@ TEST_SUITE("sim.once") {
             Shop shop(Scenario::linked(2, {{0, 1}}));
             shop.serve(1, milliseconds(100));
             shop.set_policy(length > 120 ? "wait=30m" : "nearest");
-            shop.world.stall(0, false, true);
+            shop.world.stall(0, true, false);
             shop.send();  // it arrives, and its receipt doesn't
             shop.pass(milliseconds(100));
-            shop.world.cut(0);
+            shop.world.stall(0, true, true);
             shop.send();
             shop.send("work@m1");  // the last router never hears of this flow
+            shop.pass(milliseconds(100));
+            shop.world.cut(0);
             shop.pass(seconds(length));
             shop.world.mend(0);
             shop.pass(seconds(15));
@@ -215,7 +217,7 @@ TEST_SUITE("sim.once") {
         shop.world.start(0, 1'001);
         shop.serve(1);
         shop.pass(seconds(5));
-        shop.world.stall(0, false, true);
+        shop.world.stall(0, true, false);
         const Shop::Call& message = shop.send();
         shop.pass(milliseconds(100));
         shop.world.cut(0);
@@ -231,9 +233,11 @@ TEST_SUITE("sim.once") {
     TEST_CASE("a lost request is sent again only while its caller waits") {
         Shop shop(Scenario::linked(2, {{0, 1}}));
         shop.serve(1);
-        shop.world.cut(0);
+        shop.world.stall(0, true, true);
         const Shop::Call& impatient = shop.request("work", seconds(5));
         const Shop::Call& patient = shop.request("work", minutes(1));
+        shop.pass(milliseconds(100));
+        shop.world.cut(0);
         shop.pass(seconds(30));
         shop.world.mend(0);
         shop.pass(seconds(10));

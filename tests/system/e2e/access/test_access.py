@@ -130,10 +130,11 @@ class Messages(AccessMesh):
         self.sees(a, "db")
         self.assertEqual(client.request("db", "again").data, "again")
 
-    def test_requests_fail_over_from_a_frozen_machine(self):
+    def test_requests_with_reruns_fail_over_from_a_frozen_machine(self):
         a, c, x = self.mesh("access: {db: {call: [a]}}")
         self.world.serve(x, "db")
         self.sees(a, "db", 2)
+        a.ask("policy", service="db", policy="reruns=1")
         client = a.client()
         self.assertEqual({client.request("db", 1).source[-1] for _ in range(4)}, {"c", "x"})
         c.signal(signal.SIGSTOP)

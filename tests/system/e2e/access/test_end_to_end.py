@@ -77,8 +77,10 @@ class BehindAHostileRelay(AccessMesh):
         self.assertEqual(db.receive().data, data)  # through a new tunnel
         self.assertEqual(len(logged(c, "TLS failed")), 1)
         self.relay.change = flip_last_bit_of(200, -1)
-        with self.refuses("link-lost"):
-            client.request("db", data, timeout=30)
+        with self.refuses("timeout"):  # it may have arrived, so it waits for a tunnel that works
+            client.request("db", data, timeout=3)
+        with self.refuses("timeout"):
+            db.receive(timeout=0.1)
         self.assertNotIn(SECRET, self.relay.seen)  # it never falls back
 
     def test_changed_bytes_of_a_stream_are_sent_again(self):

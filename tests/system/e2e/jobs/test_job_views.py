@@ -39,7 +39,7 @@ class JobViews(RelayedTestCase):
             self.assertEqual(self.mesh.metric("caller", f"jetway_pool_{name}"), {POOL: 0})
         self.assertRegex(self.jetway("policy", "render", "nearest"), "render +nearest +caller")
         self.assertIn("no service has", self.jetway("pools"))
-        self.assertIn("needs the policy `pool`", self.mesh.jetway("caller", "policy", "sink", "reruns=2").stderr)
+        self.assertIn("needs the policy `pool`", self.mesh.jetway("caller", "policy", "sink", "lost_after=2m").stderr)
         self.assertIn("no-route", self.mesh.jetway("caller", "policy", "other", "random").stderr)
 
     def test_a_command_changes_an_option_of_an_empty_pool_of_the_shared_file(self):

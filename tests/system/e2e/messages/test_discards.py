@@ -110,6 +110,8 @@ class Discards(TestCase):
         self.sender.send("video", bytes(12_000_000))
         until(lambda: self.counts() == {"pending": 2}, what="the messages")
         self.mesh.routers.pop("desk").end()
+        listener.kill()
+        self.mesh.start("desk")  # without it, the messages would wait for two minutes
         errors = [self.errors.get(timeout=60) for _ in range(2)]
         self.assertEqual([(error.code, error.envelopes[0].data[:4]) for error in errors],
                          [("link-lost", "fits"), ("link-lost", bytes(4))])

@@ -137,12 +137,14 @@ class Document(TestCase):
         self.assertIn("2 hops", run_jetway("ping", "gpu-server", "--count", "1", socket=self.b.socket).stdout)
         until(lambda: self.c.ways("parser-server") == {("machine-a→machine-b", 2)}, 5, "machine-c's way around")
 
-        # The way now leads around the broken link. machine-a forwards each request and each answer once: nothing loops.
+        # The way now leads around the broken link. machine-a forwards each request and each answer once,
+        # and at most one receipt for each: nothing loops.
         passed, requests = self.a.ask("status")["counters"]["forwarded"], 50
         for number in range(requests):
             self.assertEqual(asker.request("gpu-server", number).data, number)
-        relayed = 0 if self.in_joined_mode else 2 * requests  # a relay doesn't see the envelopes in a tunnel
-        self.assertEqual(self.a.ask("status")["counters"]["forwarded"] - passed, relayed)
+        # A relay doesn't see the envelopes in a tunnel.
+        relayed = [0] if self.in_joined_mode else range(2 * requests, 3 * requests + 2)
+        self.assertIn(self.a.ask("status")["counters"]["forwarded"] - passed, relayed)
 
         self.net.heal("machine-b", "machine-c")
         self.settled()

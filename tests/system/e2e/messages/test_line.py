@@ -33,7 +33,8 @@ class Line(TestCase):
             self.assertEqual(from_a.request("gpu-server", number).data, ["processed", number])
             self.assertEqual(from_c.request("pty-server@machine-a", number).data, ["typed", number])
         after = self.b.ask("status")
-        self.assertEqual(after["counters"]["forwarded"] - before["counters"]["forwarded"], 0 if self.in_joined_mode else 400)
+        self.assertIn(after["counters"]["forwarded"] - before["counters"]["forwarded"],
+                      [0] if self.in_joined_mode else range(400, 601))  # a request has at most one receipt
         if self.in_joined_mode:  # the relay sees only the stream that carries the tunnel
             frames = [status["streams"]["forwarded"]["frames"] for status in (before, after)]
             self.assertGreaterEqual(frames[1] - frames[0], 400)

@@ -356,14 +356,16 @@ class Figures(Admin):
         def grown(machine, sample):
             return after[machine][sample] - before[machine].get(sample, 0)
 
+        receipts = grown("b", 'jetway_terminal_envelopes_total{terminal="to-c",direction="in"}') - 50
+        self.assertIn(receipts, range(51))
         self.assertEqual(grown("b", 'jetway_terminal_envelopes_total{terminal="from-a",direction="in"}'), 50)
         self.assertEqual(grown("b", 'jetway_terminal_envelopes_total{terminal="to-c",direction="out"}'), 50)
-        self.assertEqual(grown("b", 'jetway_terminal_envelopes_total{terminal="from-a",direction="out"}'), 50)
-        self.assertEqual(grown("b", "jetway_envelopes_forwarded_total"), 100)
+        self.assertEqual(grown("b", 'jetway_terminal_envelopes_total{terminal="from-a",direction="out"}'), 50 + receipts)
+        self.assertEqual(grown("b", "jetway_envelopes_forwarded_total"), 100 + receipts)
         self.assertEqual(grown("a", 'jetway_refusals_total{code="no-route"}'), 1)
         self.assertEqual(grown("c", 'jetway_envelopes_delivered_total{to="service"}'), 50)
         self.assertEqual(grown("c", 'jetway_hops_bucket{le="2"}') - grown("c", 'jetway_hops_bucket{le="1"}'), 50)
-        self.assertEqual(grown("b", "jetway_forwarding_seconds_count"), 100)
+        self.assertEqual(grown("b", "jetway_forwarding_seconds_count"), 100 + receipts)
         self.assertGreater(after["a"]['jetway_link_round_trip_seconds{neighbour="b"}'], 0)
         self.assertEqual(after["a"]['jetway_link_state{neighbour="b",state="up"}'], 1)
         self.assertGreater(after["a"]["process_resident_memory_bytes"], 1e6)
