@@ -59,10 +59,6 @@ std::string port_capability(std::uint16_t port) {
     return "mesh-port=" + std::to_string(port);
 }
 
-bool reserved_name(std::string_view name) {
-    return name == "router" || name == "echo" || name.starts_with(client_prefix);
-}
-
 std::string make_address(std::string_view service, std::string_view machine) {
     std::string text(service);
     text += '@';

@@ -49,7 +49,9 @@ inline std::string_view capability_of(std::string_view service) {
 }
 
 // True for names that no service can have: `router`, `echo`, and those that start with `client-`.
-bool reserved_name(std::string_view name);
+inline bool reserved_name(std::string_view name) {
+    return name == "router" || name == "echo" || name.starts_with(client_prefix);
+}
 
 std::string make_address(std::string_view service, std::string_view machine);
 

@@ -62,7 +62,7 @@ RequestKey RequestKey::without_type() const {
     return key;
 }
 
-std::uint64_t RequestKey::hash() const {
+[[gnu::flatten]] std::uint64_t RequestKey::hash() const {
     const std::uint64_t key = mix_word(mix_text(0, answer_to_), number_);
     return bytes_.empty()
                ? key

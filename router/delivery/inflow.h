@@ -37,7 +37,7 @@ struct Inflow {
     base::Instant began_at{};
     base::Instant used_at{};
     base::Instant blind_until = base::Instant::min();  // an earlier use of its id may be forgotten
-    terminal::TerminalId came_from = 0;  // the link of its latest envelope
+    terminal::TerminalId came_from = 0;                // the link of its latest envelope
 
     Share* share_of(std::uint64_t client, std::uint32_t part) {
         const auto found = std::ranges::find_if(

@@ -109,8 +109,8 @@ Inflow* Inflows::flow_of(const envelope::FlowTag& tag, std::string_view source,
     return flow;
 }
 
-Inflow* Inflows::expecting(const envelope::FlowTag& tag, std::string_view source,
-                           bool is_protected) {
+[[gnu::flatten]] Inflow* Inflows::expecting(const envelope::FlowTag& tag, std::string_view source,
+                                            bool is_protected) {
     Inflow* flow = find(tag.flow);
     return flow != nullptr && flow->next == tag.number && tag.number != 0 &&
                    flow->closed == nullptr && !flow->is_local &&

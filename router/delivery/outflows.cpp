@@ -71,8 +71,9 @@ bool is_whole(const StoredLane::Message& one) {
 // --- New messages
 
 // A busy flow goes on with a router that has taken it over. on_table_changed() cuts it otherwise.
-Outflow* Outflows::current(std::string_view source, std::string_view destination,
-                           const MachineEntry& machine, bool is_protected, bool is_message) {
+[[gnu::flatten]] Outflow* Outflows::current(std::string_view source, std::string_view destination,
+                                            const MachineEntry& machine, bool is_protected,
+                                            bool is_message) {
     Lane* lane = lanes_.find(source, destination);
     if (lane == nullptr || bytes_ > bytes_max()) {
         return nullptr;
@@ -178,8 +179,8 @@ void Outflows::drop_data(Outflow& flow, FlowNumber last) {
     }
 }
 
-void Outflows::keep(Outflow& flow, const KeptMessage& message, base::ByteView head,
-                    base::ByteView rest, base::Instant now) {
+[[gnu::flatten]] void Outflows::keep(Outflow& flow, const KeptMessage& message, base::ByteView head,
+                                     base::ByteView rest, base::Instant now) {
     const std::size_t before = begin_keeping(flow, now);
     flow.sent.add(message, head, rest);
     end_keeping(flow, before);

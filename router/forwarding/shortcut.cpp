@@ -315,7 +315,7 @@ inline bool Shortcut::from_service(Connection& from, const envelope::Frame& fram
         return false;
     }
     out.report_to = Delivery::sender_of(from, frame.flags, state.envelopes_in + 1);
-    const Sort sort = sort_of(with_source(view, source), out.report_to.is_set());
+    const Sort sort = sort_of(with_source(view, source), out.report_to.is_set(), to.service_size);
     const bool is_message = sort == Sort::message;
     if (sort != Sort::other) {
         const bool has_flow =
@@ -350,8 +350,8 @@ inline bool Shortcut::from_service(Connection& from, const envelope::Frame& fram
         if (out.outflow != nullptr) {
             const envelope::FlowPrefix prefix(Outflows::next_tag(*out.outflow, 0),
                                               out.head.empty() ? out.rest : out.head);
-            tagged_.assign(prefix.bytes().begin(), prefix.bytes().end());
-            base::append(tagged_, out.head);
+            tagged_.resize(prefix.bytes().size() + out.head.size());
+            std::ranges::copy(out.head, std::ranges::copy(prefix.bytes(), tagged_.begin()).out);
             sent.head = tagged_;
         }
         if (!forward_quickly(sent, *machine, next, now)) {

@@ -35,15 +35,16 @@ enum class Sort : std::uint8_t {
     event,    // the same, for each machine of `service@*` and `service@**`
 };
 
-// `has_report`: its sender wants to hear its fate.
-inline Sort sort_of(const envelope::EnvelopeView& view, bool has_report) {
+// `has_report`: its sender wants to hear its fate. `at` is where the destination's service ends, if known.
+inline Sort sort_of(const envelope::EnvelopeView& view, bool has_report, std::size_t at = 0) {
     const bool is_message = view.timeout_at == 0 && view.stream.empty() &&
                             (has_report || view.id.empty() || view.is_answer() ||
                              (!view.reply_to.empty() && view.reply_to != view.source));
-    return envelope::reserved_name(envelope::split_address(view.destination).service) ? Sort::other
-           : view.destination.ends_with('*')                                          ? Sort::event
-           : is_message ? Sort::message
-                        : Sort::request;
+    const std::string_view to = view.destination;
+    return envelope::reserved_name(to.substr(0, at != 0 ? at : to.find('@'))) ? Sort::other
+           : to.ends_with('*')                                                ? Sort::event
+           : is_message                                                       ? Sort::message
+                                                                              : Sort::request;
 }
 
 // The libraries give such an error to `on_error`.

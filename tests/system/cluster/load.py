@@ -48,10 +48,6 @@ class Request:
     def repeated(self):
         return max(0, len(self.answers) - 1)
 
-    @property
-    def repeated_unmarked(self):
-        return max(0, self.repeated - sum(marked for _, marked in self.answers))
-
     def disturbed_until(self):
         """The last time when this request was still in trouble, or None if it was answered in time."""
         if self.outcome == "unanswered":

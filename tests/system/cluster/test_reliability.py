@@ -148,7 +148,6 @@ class Reliability(TestCase):
                     unexplained.append((request.asker, request.destination, request.id,
                                         round(request.due - fault.events[0], 3)))
         repeated = sum(request.repeated for request in fault.requests)
-        unmarked = sum(request.repeated_unmarked for request in fault.requests)
         slowest = max(request.settled - request.due for request in fault.requests if request.outcome == "answered")
         around, rest = fault.recovery()
         row = {"fault": fault.name, "requests": len(fault.requests), "answered": outcomes["answered"],
@@ -160,7 +159,7 @@ class Reliability(TestCase):
         note = f" ({fault.note})" if fault.note else ""
         print(f"\n  {fault.name}{note}: {said}", flush=True)
         self.assertEqual(unexplained, [], "requests that were neither answered, refused, nor lost in a killed process")
-        self.assertEqual(unmarked, 0, "answers that came twice, and bore no mark")
+        self.assertEqual(repeated, 0, "requests that were answered twice")
         self.assertGreater(outcomes["answered"], len(fault.requests) / 2)
         self.assertLess(around, MOST_AROUND)
         self.assertLess(rest, MOST_REST)
