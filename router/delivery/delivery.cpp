@@ -95,14 +95,11 @@ bool Delivery::absorbs(const Transit& transit, Refusal refusal, std::string_view
         give_back(transit);
     } else if (!is_passing(refusal, transit.view) &&
                envelope::probed_address(transit.view).empty()) {
-        const envelope::Receipt bounce{
-            .flow = tagged->tag.flow,
-            .is_bounce = true,
-            .fates = {
-                {tagged->tag.number, 1, Fate::Kind::refused,
-                 envelope::shared_error(
-                     {std::string(refusal_code(refusal)), std::string(why), of_.options.machine,
-                      std::string(transit.view.destination.substr(0, envelope::max_address))})}}};
+        const envelope::SharedError error = envelope::shared_error(
+            {std::string(refusal_code(refusal)), std::string(why), of_.options.machine,
+             std::string(transit.view.destination.substr(0, envelope::max_address))});
+        envelope::Receipt bounce{.flow = tagged->tag.flow, .is_bounce = true};
+        bounce.fates = {{tagged->tag.number, 1, Fate::Kind::refused, error}};
         send_notice(transit.view.source, bounce, transit.trust == Trust::tunnel, transit.from, now);
     }
     return true;
@@ -116,18 +113,15 @@ void Delivery::give_back(const Transit& transit) {
     const Fate fate{tag.number, 1, Fate::Kind::released};
     auto& [source, bounce] = given_back_[tag.flow];
     source = transit.view.source;
-    bounce.hops = bounce.fates.empty() ? transit.hops : bounce.hops;
     if (bounce.fates.empty()) {
-        bounce.fates.push_back(fate);
+        bounce = {.flow = tag.flow, .is_bounce = true, .fates = {fate}, .hops = transit.hops};
     } else if (bounce.hops == transit.hops) {
         bounce.fates.back().extend(fate);
     }
 }
 
 void Delivery::send_given_back(base::Instant now) {
-    for (auto& [id, one] : std::exchange(given_back_, {})) {
-        one.second.flow = id;
-        one.second.is_bounce = true;
+    for (const auto& [id, one] : std::exchange(given_back_, {})) {
         send_notice(one.first, one.second, false, 0, now);
     }
 }
@@ -249,7 +243,8 @@ void Delivery::on_ended(const Connection& client, bool has_said_goodbye, base::I
     if (kept_until != base::Instant::min()) {
         reports_expire_at_ = std::min(reports_expire_at_, kept_until);
     }
-    count_losses(inflows_.receivers().on_ended(client, has_said_goodbye, now), now);
+    // A router that stops says the same goodbye, and its program goes on with what it has.
+    count_losses(inflows_.receivers().on_ended(client, has_said_goodbye && !is_stopped_, now), now);
     inflows_.receipts().send_local(now);
 }
 

@@ -221,7 +221,9 @@ ParkedMessage Lanes::take_first(Lane& lane) {
 bool Lanes::is_closed_to(const Lane& lane, const Transit& message, const MachineEntry& machine,
                          base::Instant now) const {
     const bool is_patient = lane.patient_until != base::never && now < lane.patient_until;
-    if (machine.name != lane.closed_by || !(is_patient || message.delivery.was_released)) {
+    const bool is_everywhere = lane.why_closed != nullptr && lane.why_closed->code == "forbidden";
+    if ((machine.name != lane.closed_by && !is_everywhere) ||
+        !(is_patient || message.delivery.was_released)) {
         return false;
     }
     const ServiceEntry* service =

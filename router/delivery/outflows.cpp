@@ -24,6 +24,7 @@ constexpr base::Duration outage_margin = std::chrono::seconds(15);
 constexpr base::Duration resend_slice_interval = std::chrono::milliseconds(5);
 constexpr std::size_t resend_slice_bytes = std::size_t{256} << 10U;
 constexpr unsigned vain_resends_max = 3;
+constexpr unsigned forbidden_tries_max = 9;  // they take about 10 s
 constexpr std::size_t outflows_max = 131'072;
 constexpr FlowNumber flow_length_max = FlowNumber{1} << 31U;
 // Beyond this number, the last routers are told which flows they may forget.
@@ -50,6 +51,11 @@ bool is_doubtful(const Fate& fate) {
     return fate.kind == Fate::Kind::doubted ||
            (fate.kind == Fate::Kind::failed && fate.error->code == "link-lost" &&
             !fate.error->has_begun && fate.error->cause != base::cause::answer_lost);
+}
+
+bool is_held(const Outflow& flow, const HeldDestinations& held) {
+    return held.find(flow.machine, envelope::split_address(flow.lane->destination).service) !=
+           nullptr;
 }
 
 Fate doubt(std::uint64_t first, std::uint64_t end, std::string why, const std::string& at) {
@@ -346,6 +352,16 @@ void Outflows::close(Outflow& flow, const envelope::Receipt& receipt, base::Inst
         put_back_released(flow, {flow.machine, receipt.closed, false, receipt.is_awaited}, now);
         return;
     }
+    if (receipt.closed->code ==
+        "forbidden") {  // they wait for that machine's new rules, but not for ever
+        std::erase_if(released_, [&](ParkedMessage& one) {
+            if (++one.message.releases > forbidden_tries_max) {
+                ++of_.counters.returned;
+                of_.outlet.refuser().refuse_for(transit_of(one), *receipt.closed, now);
+            }
+            return one.message.releases > forbidden_tries_max;
+        });
+    }
     if (flow.is_in_doubt && !had_doubt) {
         lanes_.stop(lane, now);
     }
@@ -559,20 +575,16 @@ void Outflows::send_probe(const Outflow& flow, FlowNumber number, envelope::Prob
 
 void Outflows::resend(Outflow& flow, base::Instant now) {
     const MachineEntry* machine = of_.table.machine(flow.machine);
-    const bool is_held =
-        of_.outlet.backpressure().held().find(
-            flow.machine, envelope::split_address(flow.lane->destination).service) != nullptr;
-    Decision way{.outcome = Decision::Outcome::forwarded, .machine = machine};
     if (machine == nullptr || !machine->reachable()) {
         return;
     }
-    way.link = machine->next;
+    const Decision way{Decision::Outcome::forwarded, 0, machine->next, machine};
+    const HeldDestinations& held = of_.outlet.backpressure().held();
     flow.resend_from = std::max(flow.resend_from, flow.received + 1);
     for (std::size_t bytes = 0; flow.resend_from < flow.sent.next();) {
         const FlowNumber number = flow.sent.first_from(flow.resend_from);
         if (number > flow.resend_from) {
-            if (is_held && of_.outlet.backpressure().held().keeps_for(
-                               flow.machine)) {  // it would overtake them
+            if (is_held(flow, held) && held.keeps_for(flow.machine)) {  // it would overtake them
                 break;
             }
             send_probe(flow, flow.resend_from, {.skipped = number - flow.resend_from}, now);
@@ -620,10 +632,8 @@ void Outflows::probe_if_stalled(Outflow& flow, base::Instant now) {
         return;
     }
     const bool is_due = reason == ProbeTimer::Reason::stall;
-    const bool can_queue =
-        is_due && awaits_arrival && flow.resend_from == 0 &&
-        of_.outlet.backpressure().held().find(
-            flow.machine, envelope::split_address(flow.lane->destination).service) == nullptr;
+    const bool can_queue = is_due && awaits_arrival && flow.resend_from == 0 &&
+                           !is_held(flow, of_.outlet.backpressure().held());
     if (can_queue) {
         send_probe(flow, flow.sent.next(), {.wants_history = true}, now);
     }

@@ -277,9 +277,11 @@ void Binder::bind_released(Transit& call, const Release& release, base::Instant 
     const Destination to = of_.find(call);
     const envelope::Address there{to.service != nullptr ? to.service->name : to.address.service,
                                   release.machine};
-    const Decision other = call.sort == Sort::event
-                               ? Decision{}
-                               : choose(call, of_.table().machine(release.machine), now);
+    // A new rule holds at other machines, too. The call waits until this one has it.
+    const Decision other =
+        call.sort == Sort::event || (release.why != nullptr && release.why->code == "forbidden")
+            ? Decision{}
+            : choose(call, of_.table().machine(release.machine), now);
     call.pin = call.sort == Sort::event ? release.machine : to.address.machine;
     // The table may be behind that machine, or the other way round.
     const bool is_listed = of_.availability.has_instance(there);

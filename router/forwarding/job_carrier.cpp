@@ -60,14 +60,13 @@ JobOutlet::Receiver JobCarrier::choose_receiver(Transit& answer, base::Instant n
 bool JobCarrier::deliver_answer(Transit& answer, TerminalId terminal, const CanTake& can_take,
                                 base::Instant now) {
     const Destination to = of_.find(answer);
-    Decision decision;
-    if (to.service != nullptr && of_.table().attached(to.service->name, terminal)) {
-        decision = delivery_to(terminal);
-    } else if (answer.origin != Origin::router && to.service != nullptr && !to.service->envelopes) {
-        decision = of_.decider(answer.view, now).at_first(to, answer.view.destination);
-    } else {
-        decision = of_.decider(answer.view, now).here(to, answer.view.destination);
-    }
+    const Decider decider = of_.decider(answer.view, now);
+    Decision decision =
+        to.service != nullptr && of_.table().attached(to.service->name, terminal)
+            ? delivery_to(terminal)
+        : answer.origin != Origin::router && to.service != nullptr && !to.service->envelopes
+            ? decider.at_first(to, answer.view.destination)
+            : decider.here(to, answer.view.destination);
     const auto is_free = [&](TerminalId id) {
         return can_take(*of_.connections.find(id), to.service);
     };

@@ -291,6 +291,39 @@ TEST_SUITE("sim.once") {
         shop.check_all_ran_once();
     }
 
+    TEST_CASE("a caller that never gets a new access rule hears of it soon, after a few tries") {
+        Shop shop(Scenario::linked(3, {{0, 1}, {0, 2}}));
+        for (HostId host = 1; host < 3; ++host) {
+            shop.serve(host);
+            router::Options options = shop.at(host).options();
+            options.access.rules.push_back({.service = "work"});
+            shop.at(host).reconfigure(options, shop.world.now());
+            shop.world.turn(host);
+        }
+        shop.send();
+        shop.request("work", seconds(30));
+        shop.pass(seconds(15));
+        for (const auto& one : shop.calls) {
+            CHECK(one.second.runs == 0);
+            CHECK(one.second.error == "forbidden");
+        }
+        CHECK(shop.at(0).forwarding().counters.forwarded < 50);
+    }
+
+    TEST_CASE("a router that stops without a hand-over denies no run of its own program") {
+        Shop shop(Scenario::linked(2, {{0, 1}}));
+        shop.serve(0, seconds(1));
+        shop.serve(1);
+        shop.set_policy("reruns=1");
+        shop.request("work@m0");
+        const Shop::Call& request = shop.request("work@m0");
+        REQUIRE(shop.reaches([&] { return request.runs == 1; }, seconds(1)));
+        shop.world.stop(0);
+        shop.pass(seconds(30));
+        CHECK(request.outcomes == 1);
+        CHECK_FALSE(request.is_not_run);
+    }
+
     TEST_CASE("200,000 callers of one request each leave room for more") {
         Scenario mesh(Scenario::linked(2, {{0, 1}}));
         mesh.service(1, {"work"});
