@@ -69,8 +69,9 @@ bool Transmitter::send_in_turn(Neighbour& to, const envelope::Header& header, Tr
         return send_whole(to, header, transit, size, now);
     }
     const std::size_t extra = std::max(queue.largest(), size) + reserve_for(to, size);
-    if (to.kept_bytes() + size > options_.unacknowledged + extra ||
-        queue.unsent_bytes() + size > 2 * options_.queue + extra) {
+    // A hold ends when the link isn't congested, so it must then take a frame of any length.
+    if (congested(to) && (to.kept_bytes() + size > options_.unacknowledged + extra ||
+                          queue.unsent_bytes() + size > 2 * options_.queue + extra)) {
         return false;
     }
     const envelope::Frame frame{.flags = header.flags,
