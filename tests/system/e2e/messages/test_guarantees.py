@@ -3,7 +3,7 @@
     far ── near ── usual ── server
              └──── spare ────┘
 
-To repeat a call, a test pauses `usual`, makes the call, and starts `spare`. Then `near` sends a copy through `spare`.
+To tempt the routers to repeat a call, a test pauses `usual`, makes the call, and starts `spare`. Then `near` sends a copy through `spare`.
 The original arrives when `usual` resumes.
 """
 
@@ -32,7 +32,7 @@ from jetway.blocking import Client, JetwayError  # isort: skip
 
 PAGE = "docs/correctness.md"
 TIMEOUT = 30 * SLOW  # seconds, for what should happen at once
-LOST, TWICE, ORDER = "Can it be lost?", "Can it run twice?", "Is it in order?"
+LOST, ORDER = "Can it be lost?", "Is it in order?"
 PLAIN_CALLS = ("message", "event", "request", "hairpin")
 LINKS = {"server": {}, "usual": {"server": 1}, "near": {"usual": 1}, "far": {"near": 1},
          "spare": {"near": 2, "server": 2}}  # the machines that each one dials, and the costs
@@ -58,7 +58,8 @@ class Table(unittest.TestCase):
         table = re.search(r"(?m)(^\|.*\n)+", (ROOT / PAGE).read_text())[0]
         lines = re.sub(r"\[(.*?)\]\(.*?\)", r"\1", table).splitlines()
         head, _, *rows = ([cell.strip() for cell in line.strip("|").split("|")] for line in lines)
-        cells = {(row[0], column) for row in rows for column, text in zip(head[1:], row[1:], strict=True) if text}
+        cells = {(kind, column) for row in rows for kind in row[0].split(", ")
+                 for column, text in zip(head[1:], row[1:], strict=True) if text}
         self.assertEqual(cells, TESTED_CELLS)
 
 
@@ -125,6 +126,9 @@ class DetourMesh(TestCase):
     def await_count(self, items, count):
         until(lambda: len(items) >= count, 30, f"{count} envelopes")
 
+    def await_dropped_originals(self, count):
+        until(lambda: self.server.ask("status")["counters"]["refused"].get("link-lost", 0) >= count, 30, "the originals")
+
     def await_waiting(self, pool, count):
         until(lambda: sum(row["waiting"] for row in self.far.ask("pools", service=pool)["pools"]) == count, 30,
               f"{count} waiting jobs")
@@ -135,9 +139,8 @@ class DetourMesh(TestCase):
 
 
 class Stalls(DetourMesh):
-    @shows(TWICE, *PLAIN_CALLS)
     @shows(ORDER, *PLAIN_CALLS)
-    def test_a_stall_repeats_and_reorders_requests_and_events_but_not_messages(self):
+    def test_a_stall_repeats_and_reorders_no_call(self):
         calls = {"message": lambda data: self.caller.send("message", data),
                  "event": lambda data: self.caller.send("event@**", data),
                  "request": lambda data: self.caller.request("request", data),
@@ -148,19 +151,15 @@ class Stalls(DetourMesh):
         def begin_all(data):
             return {kind: self.begin(call, data) for kind, call in calls.items()}
 
-        settled = runs["message"], runs["hairpin"], collected
-        copied = {kind: runs[kind] for kind in ("event", "request")}
-
-        def await_runs(data, count, lists=()):
-            until(lambda: all(data_of(seen).count(data) >= count for seen in lists or (*settled, *copied.values())), 30,
-                  f"{count} runs of each {data} call")
+        def await_runs(data):
+            until(lambda: all(data in data_of(seen) for seen in (*runs.values(), collected)), 30, f"each {data} call")
 
         self.pause(self.usual)  # so that all calls are under way together; there is no other route yet
         ordered = ["first", "second", "third"]
         for data in ordered:
             begin_all(data)
         self.resume(self.usual)
-        await_runs("third", 1)
+        await_runs("third")
         for kind, seen in runs.items():
             self.assertEqual([(run.data, run.duplicate) for run in seen], [(data, False) for data in ordered], kind)
 
@@ -168,26 +167,18 @@ class Stalls(DetourMesh):
         answer = begin_all("stalled")["request"]
         self.start_spare()
         self.assertEqual(answer.result().data, "stalled")
-        await_runs("stalled", 1)
+        await_runs("stalled")
         begin_all("later")
-        await_runs("later", 1)
+        await_runs("later")
         self.resume(self.usual)
-        await_runs("stalled", 2, copied.values())
-        for kind, seen in copied.items():
-            with self.subTest(kind):
-                self.assertIn("stalled", data_of(seen)[data_of(seen).index("later"):])
-                repeated = [run for run in seen if run.data == "stalled"]
-                self.assertLessEqual([run.duplicate for run in repeated].count(False), 1)
-                self.assertEqual(len({run.call_id for run in repeated}), 1)
-                self.assertEqual(len({run.call_id for run in seen} - {""}), 5 if kind == "request" else 0)
-        self.assertEqual(calls["request"]("last").data, "last")
-        self.caller.flush(handled=True)
-        for seen in settled:
+        self.await_dropped_originals(len(calls))
+        begin_all("last")
+        await_runs("last")
+        for seen in (*runs.values(), collected):
             self.assertEqual([(run.data, run.duplicate) for run in seen],
-                             [(data, False) for data in (*ordered, "stalled", "later")])
+                             [(data, False) for data in (*ordered, "stalled", "later", "last")])
         self.assertEqual(self.errors, [])
 
-    @shows(TWICE, "streamed call")
     @shows(ORDER, "streamed call")
     def test_a_streamed_call_runs_once_and_keeps_the_order_of_its_parts(self):
         def mirror(call):
@@ -211,12 +202,12 @@ class Stalls(DetourMesh):
         for part in (*range(50, 100), None):
             parts.put(part)
         self.assertEqual(list(mirrored), list(range(100)))
-        until(lambda: data_of(runs).count("behind it") >= 2, 30, "the originals")
-        self.assertEqual(data_of(runs).count("streamed"), 1)
+        self.await_dropped_originals(2)
+        self.caller.request("work", "last")
+        self.assertEqual(data_of(runs), ["streamed", "behind it", "last"])
 
-    @shows(TWICE, "pool job")
     def test_a_job_that_a_relay_copies_runs_once(self):
-        may_answer, outcomes, messages = threading.Event(), self.serve("collect"), self.serve("work")
+        may_answer, outcomes = threading.Event(), self.serve("collect")
         self.addCleanup(may_answer.set)
         runs = self.serve("once", lambda job: may_answer.wait() and job.data)
         for job in "first", "copied":
@@ -233,11 +224,10 @@ class Stalls(DetourMesh):
         self.pause(self.usual)
         self.resume(self.far)
         self.await_waiting("once", 0)
-        self.begin(self.caller.send, "work@**", "behind it")
         self.start_spare()
         self.await_count(outcomes, 2)
         self.resume(self.usual)
-        self.await_count(messages, 2)
+        self.await_dropped_originals(1)
         self.caller.send("once", "last", reply_to="collect", id="last")
         self.await_count(outcomes, 3)
         for envelopes in runs, outcomes:
@@ -251,12 +241,9 @@ class Stalls(DetourMesh):
         for service in services:
             self.await_instances(service)
 
-        self.pause(self.usual)
-        for service in services:  # requests, whose second answers a library would drop
-            self.begin(self.far.client().send, service, "tea", reply_to="collect", id=service, timeout_ms=600_000)
-        self.start_spare()
-        until(lambda: len(answers) == 2, 30, "the answers to the copies")
-        self.resume(self.usual)
+        sender = self.far.client()
+        for service in services * 2:  # a rerun has the same source and id, too
+            sender.send(service, "tea", reply_to="collect", id=service, timeout_ms=600_000)
         for service in services:
             self.await_count(answers[service], 2)
             self.assertEqual(answers[service][0], answers[service][1])
@@ -276,9 +263,9 @@ class MayHaveRun(DetourMesh):
             self.caller.request("nested")
         self.assert_may_have_run(raised.exception, "no-route")
 
-    def test_an_original_is_refused_while_a_relays_copy_runs_at_a_second_instance(self):
-        first, runs, may_answer = self.client(self.server), [], threading.Event()
-        self.addCleanup(may_answer.set)
+    def stall_on_the_way_to_an_ended_instance(self):
+        """Returns a request's future, a hairpin's outcomes, and the runs at a second instance, which has a route."""
+        first, runs = self.client(self.server), []
         self.serve("pay", client=first)
         outcomes = self.serve("collect", client=self.client(self.far))
 
@@ -289,14 +276,26 @@ class MayHaveRun(DetourMesh):
         mesh = json.loads(self.file.read_text())
         mesh["machines"]["spare"]["terminals"].pop()  # no copy may reach `server`
         self.file = self.world.write("dead-end.json", json.dumps(mesh))
-        self.client(self.start_spare()).serve("pay", lambda call: runs.append(call) or may_answer.wait(), concurrency=2)
-        self.await_count(runs, 2)
+        self.client(self.start_spare()).serve("pay", runs.append)
+        until(lambda: self.far.ask("explain", destination="pay")["boundTo"] == "spare", 30, "the failover")
+        return answer, outcomes, runs
+
+    def test_a_call_goes_to_a_second_instance_only_when_it_is_known_not_to_have_run(self):
+        answer, outcomes, runs = self.stall_on_the_way_to_an_ended_instance()
+        self.caller.request("pay", "new")
+        self.assertEqual(data_of(runs), ["new"])
         self.resume(self.usual)
-        self.assert_may_have_run(answer.exception(), "link-lost")
-        may_answer.set()
-        self.caller.flush(handled=True)  # the hairpin is settled by its copy alone
+        answer.result()
+        self.caller.flush(handled=True)
         self.assertEqual([outcome.error for outcome in outcomes], [None])
-        self.assertEqual({(run.data, run.duplicate) for run in runs}, {("request", True), ("hairpin", True)})
+        self.assertCountEqual([(run.data, run.duplicate) for run in runs[1:]], [("request", False), ("hairpin", False)])
+
+    def test_with_reruns_a_call_that_may_have_run_goes_there_with_the_mark(self):
+        self.far.ask("policy", service="pay", policy="nearest reruns=1 wait=1m")
+        answer, outcomes, runs = self.stall_on_the_way_to_an_ended_instance()
+        answer.result()
+        self.await_count(outcomes, 1)
+        self.assertCountEqual([(run.data, run.duplicate) for run in runs], [("request", True), ("hairpin", True)])
 
 
 class Crashes(DetourMesh):
@@ -356,20 +355,17 @@ class Crashes(DetourMesh):
         return request, outcomes[0], runs[:-1]
 
     @shows(LOST, "pool job")
-    @shows(TWICE, "pool job")
     def test_without_reruns_a_lost_job_has_one_error_and_no_second_run(self):
         request, outcome, runs = self.lose_two_jobs("once")
         for error in request.exception(), outcome.error:
             self.assert_may_have_run(error, "link-lost")
         self.assertEqual(runs, [])
 
-    @shows(TWICE, "pool job")
     def test_a_rerun_has_the_mark_the_same_id_and_one_answer(self):
         request, outcome, runs = self.lose_two_jobs("again")
         self.assertEqual((request.result().data, outcome.data), ("request", "hairpin"))
         self.assertCountEqual([(run.call_id, run.duplicate) for run in runs], [(one, True) for one in self.call_ids()])
 
-    @shows(TWICE, "map item")
     def test_a_lost_or_retried_item_has_the_mark_and_the_same_id(self):
         def fail_once(call):
             if next(tries) == 0:
@@ -416,7 +412,6 @@ class Queues(DetourMesh):
         self.assertEqual(len({run.call_id for run in runs}), 10)
 
     @shows(LOST, "queued HTTP request")
-    @shows(TWICE, "queued HTTP request")
     @shows(ORDER, "queued HTTP request")
     def test_http_requests_run_once_and_in_order_and_a_broken_one_is_reported(self):
         responses = {"/unanswered": b"", "/half": b"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nha",
@@ -459,7 +454,6 @@ class Topics(DetourMesh):
         for subscription in self.ordered, self.latest:
             read_until(subscription, 0)
 
-    @shows(TWICE, "topic")
     @shows(ORDER, "topic", "topic with `latest`")
     def test_a_stall_and_a_change_of_route_neither_repeat_nor_reorder(self):
         def publish_and_read(numbers, then=lambda: None):
@@ -493,7 +487,6 @@ class Topics(DetourMesh):
                              list(itertools.accumulate(1 + message.missed for message in messages)))
 
     @shows(LOST, "topic")
-    @shows(TWICE, "topic", "topic with `latest`")
     def test_a_crash_of_the_source_loses_its_log_and_repeats_only_the_latest_value(self):
         self.usual.kill()
         publish_all(self.publisher, "count/1", ["lost", "restored"])
