@@ -263,10 +263,11 @@ class MayHaveRun(DetourMesh):
             self.caller.request("nested")
         self.assert_may_have_run(raised.exception, "no-route")
 
-    def stall_on_the_way_to_an_ended_instance(self):
+    def stall_on_the_way_to_an_ended_instance(self, policy):
         """Returns a request's future, a hairpin's outcomes, and the runs at a second instance, which has a route."""
         first, runs = self.client(self.server), []
         self.serve("pay", client=first)
+        self.far.ask("policy", service="pay", policy=policy)
         outcomes = self.serve("collect", client=self.client(self.far))
 
         self.pause(self.usual)
@@ -281,7 +282,7 @@ class MayHaveRun(DetourMesh):
         return answer, outcomes, runs
 
     def test_a_call_goes_to_a_second_instance_only_when_it_is_known_not_to_have_run(self):
-        answer, outcomes, runs = self.stall_on_the_way_to_an_ended_instance()
+        answer, outcomes, runs = self.stall_on_the_way_to_an_ended_instance("nearest")
         self.caller.request("pay", "new")
         self.assertEqual(data_of(runs), ["new"])
         self.resume(self.usual)
@@ -291,8 +292,7 @@ class MayHaveRun(DetourMesh):
         self.assertCountEqual([(run.data, run.duplicate) for run in runs[1:]], [("request", False), ("hairpin", False)])
 
     def test_with_reruns_a_call_that_may_have_run_goes_there_with_the_mark(self):
-        self.far.ask("policy", service="pay", policy="nearest reruns=1 wait=1m")
-        answer, outcomes, runs = self.stall_on_the_way_to_an_ended_instance()
+        answer, outcomes, runs = self.stall_on_the_way_to_an_ended_instance("nearest reruns=1")
         answer.result()
         self.await_count(outcomes, 1)
         self.assertCountEqual([(run.data, run.duplicate) for run in runs], [("request", True), ("hairpin", True)])
