@@ -3,8 +3,8 @@
     far ── near ── usual ── server
              └──── spare ────┘
 
-To tempt the routers to repeat a call, a test pauses `usual`, makes the call, and starts `spare`. Then `near` sends a copy through `spare`.
-The original arrives when `usual` resumes.
+To tempt the routers to repeat a call, a test pauses `usual`, makes the call, and starts `spare`.
+Then `near` sends a copy through `spare`. The original arrives when `usual` resumes.
 """
 
 import collections
@@ -127,7 +127,8 @@ class DetourMesh(TestCase):
         until(lambda: len(items) >= count, 30, f"{count} envelopes")
 
     def await_dropped_originals(self, count):
-        until(lambda: self.server.ask("status")["counters"]["refused"].get("link-lost", 0) >= count, 30, "the originals")
+        until(lambda: self.server.ask("status")["counters"]["refused"].get("link-lost", 0) >= count, 30,
+              "the originals")
 
     def await_waiting(self, pool, count):
         until(lambda: sum(row["waiting"] for row in self.far.ask("pools", service=pool)["pools"]) == count, 30,
