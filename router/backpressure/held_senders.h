@@ -38,7 +38,7 @@ using HoldReason = std::uint64_t;
 // Error envelopes, envelopes to a router itself, and those of `ping` and `trace` are never held.
 bool can_be_held(Transit& transit);
 
-// What the classes of this folder borrow. All of it must outlive them.
+// The classes of this folder borrow these parts, which must outlive them.
 struct BackpressureParts {
     const terminal::Options& options;
     ConnectionTable& connections;

@@ -51,7 +51,7 @@ private:
     std::size_t used_ = 0;
 };
 
-// What the forwarding remembers about a connection.
+// The forwarding keeps this state for each connection.
 struct ForwardingState {
     std::uint64_t envelopes_in = 0;   // from it
     std::uint64_t envelopes_out = 0;  // delivered to it

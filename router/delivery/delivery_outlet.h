@@ -45,7 +45,7 @@ public:
     virtual Refuser& refuser() = 0;
 };
 
-// What Delivery and the first router's classes borrow. All of it must outlive them.
+// Delivery, Lanes and Outflows borrow these parts, which must outlive them.
 struct DeliveryParts {
     const Options& options;
     ConnectionTable& connections;

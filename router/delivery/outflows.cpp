@@ -319,7 +319,7 @@ bool Outflows::put_back_released(const Outflow& flow, const Release& release, ba
     return false;
 }
 
-// Nobody knows what has become of these.
+// Settles messages whose fate is unknown: they fail, or run again with `reruns`.
 void Outflows::fail(Outflow& flow, std::uint64_t first, std::uint64_t end, std::string why,
                     base::Instant now) {
     if (first < end) {

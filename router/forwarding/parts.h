@@ -14,7 +14,7 @@
 
 namespace jetway::router {
 
-// What the forwarding borrows from Router. `calls` may be constructed later.
+// The forwarding borrows these parts from Router. `calls` may be constructed later.
 struct RouterParts {
     const Options& options;
     ConnectionTable& connections;

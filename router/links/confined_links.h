@@ -1,5 +1,5 @@
-// What a router takes from a confined neighbour besides envelopes: its routes, its catalog, its records
-// and its streams (docs/security.md). Confinement decides about its envelopes.
+// These functions limit the routes, catalog, records and streams that a router takes from a confined
+// neighbour (docs/security.md). Confinement decides about its envelopes.
 #pragma once
 
 #include <cstdint>
