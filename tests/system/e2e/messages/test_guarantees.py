@@ -205,7 +205,7 @@ class Stalls(DetourMesh):
         self.assertEqual(list(mirrored), list(range(100)))
         self.await_dropped_originals(2)
         self.caller.request("work", "last")
-        self.assertEqual(data_of(runs), ["streamed", "behind it", "last"])
+        self.assertCountEqual(data_of(runs), ["streamed", "behind it", "last"])  # two threads have sent the first two
 
     def test_a_job_that_a_relay_copies_runs_once(self):
         may_answer, outcomes = threading.Event(), self.serve("collect")
