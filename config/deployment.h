@@ -170,12 +170,18 @@ struct IngressConfig {
     bool on() const { return !routes.empty() || !control_plane.empty(); }
 };
 
+inline router::Options usual_router_options() {
+    router::Options options;
+    options.wait = router::Options::usual_wait;
+    return options;
+}
+
 struct MachineConfig {
     std::string name;
     Place place;  // of the name in the file
     // The caller adds the incarnation, and the rules of `locals` and `control` with users and
     // groups as numbers.
-    router::Options router;
+    router::Options router = usual_router_options();
     std::vector<LinkConfig> links;
     // Every machine has one default Unix socket for services. A `local` terminal without an address
     // names it. Otherwise it is the first `local` terminal on unix://.

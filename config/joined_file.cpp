@@ -17,10 +17,6 @@ std::string JoinedFile::text() const {
     all += "machine: " + quoted(machine) + "\n";
     all += "seeds: [" + listed + "]\n";
     all += relays ? "" : "relay: false\n";
-    if (machine == issuer) {
-        all += "calls:\n";
-        all += "  wait: 10s  # for a service that restarts; it applies to all members\n";
-    }
     all +=
         trusted_users.empty() ? "" : "trusted_users: " + envelope::write_json(trusted_users) + "\n";
     all += "state: " + state + "\n";

@@ -201,7 +201,7 @@ std::vector<Setting> make_settings() {
         setting(
             "calls.wait", Time{seconds(0), hours(24)}, FIELD(router.wait),
             "How long calls [wait](correctness.md#wait-for-a-service) for a service that has no "
-            "instance. With `0s`, the issuer's value applies, if there is one."),
+            "instance. A member that has the default takes the issuer's value."),
         setting("balance.request_timeout", Time{milliseconds(10), hours(1)},
                 FIELD(router.request_timeout),
                 "How long a request without an answer counts as in flight, for `least-conn`."),

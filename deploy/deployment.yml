@@ -5,9 +5,6 @@
 # The routers share a secret, which encrypts their links. The first one makes the file
 # ~/.local/state/jetway/secret. Copy it to the same place on the other machines.
 
-# Calls wait so long for a service that restarts.
-calls: {wait: 10s}
-
 machines:
   machine-a:
     services:

@@ -1,9 +1,6 @@
 # Three machines in a line: machine-a and machine-c share no link, and reach each other through
 # machine-b. The file doesn't say how: the routers find the path.
 
-# Calls wait so long for a service that restarts.
-calls: {wait: 10s}
-
 machines:
   machine-a:
     services:

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "base/cause.h"
 #include "base/utf8.h"
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
@@ -26,6 +27,8 @@ enum ReceiptMark : std::uint8_t {
     unknown = 8,
     bounce = 16
 };
+constexpr unsigned lag_shift = 5;
+constexpr unsigned machine_lag_shift = 7;
 enum ProgressMark : std::uint8_t { shared = 1, hairpins = 2, messages = 4 };
 
 std::size_t write_map_header(std::uint8_t* at, std::uint32_t entries) {
@@ -162,6 +165,21 @@ std::size_t FlowPrefix::write_long_header(base::ByteView head) {
     return inner.offset();
 }
 
+Fate as_fate_of_hairpin(Fate of_answer) {
+    if (of_answer.has_error()) {
+        ErrorFields error = *of_answer.error;
+        error.message =
+            "it has run, but its answer has failed: " + error.code + ": " + error.message;
+        error.code = "link-lost";
+        error.is_not_run = false;
+        error.has_begun = true;
+        error.cause = base::cause::answer_lost;
+        of_answer.kind = Fate::Kind::failed;
+        of_answer.error = shared_error(std::move(error));
+    }
+    return of_answer;
+}
+
 bool Fate::extend(const Fate& next) {
     const bool follows = next.first == end() && next.kind == kind &&
                          (error == next.error ||
@@ -198,7 +216,9 @@ void append_receipt(base::Bytes& to, const Receipt& receipt) {
     append_optional_error(to, receipt.closed.get());
     packer.number(mark(receipt.is_awaited, awaited) | mark(receipt.is_in_doubt, in_doubt) |
                   mark(receipt.is_restored, restored) | mark(receipt.is_unknown, unknown) |
-                  mark(receipt.is_bounce, bounce));
+                  mark(receipt.is_bounce, bounce) |
+                  static_cast<unsigned>(receipt.lag) << lag_shift |
+                  static_cast<unsigned>(receipt.machine_lag) << machine_lag_shift);
     append_fates(to, receipt.fates);
     if (is_long) {
         packer.number(receipt.memory_ms.value_or(0)).number(receipt.hops);
@@ -232,12 +252,14 @@ std::optional<Receipt> read_receipt(base::ByteView data) {
     receipt.is_restored = (marks & restored) != 0;
     receipt.is_unknown = (marks & unknown) != 0;
     receipt.is_bounce = (marks & bounce) != 0;
+    receipt.lag = static_cast<Lag>(marks >> lag_shift & 3U);
+    receipt.machine_lag = static_cast<Lag>(marks >> machine_lag_shift & 3U);
     return receipt;
 }
 
 void append_probe(base::Bytes& to, const Probe& probe) {
-    Packer(to).array(4).number(probe.settled).number(probe.skipped);
-    Packer(to).boolean(probe.wants_history).boolean(probe.is_last);
+    Packer(to).array(5).number(probe.settled).number(probe.skipped);
+    Packer(to).boolean(probe.wants_history).boolean(probe.is_last).number(probe.recall_from);
 }
 
 std::optional<Probe> read_probe(base::ByteView data) {
@@ -247,7 +269,8 @@ std::optional<Probe> read_probe(base::ByteView data) {
     return cursor.read_array(size) && size >= 3 && read_flow_number(cursor, probe.settled) &&
                    read_flow_number(cursor, probe.skipped) &&
                    cursor.read_boolean(probe.wants_history) &&
-                   (size < 4 || cursor.read_boolean(probe.is_last))
+                   (size < 4 || cursor.read_boolean(probe.is_last)) &&
+                   (size < 5 || read_flow_number(cursor, probe.recall_from))
                ? std::optional(probe)
                : std::nullopt;
 }
@@ -291,8 +314,7 @@ std::optional<Progress> read_progress(base::ByteView body) {
                     : key == "ahead" ? cursor.read_unsigned(progress.ahead.emplace())
                     : key == "read"  ? cursor.read_unsigned(progress.reports_read)
                     : key == "whole" ? cursor.read_boolean(progress.is_whole)
-                    : key == "closing" ? cursor.read_boolean(progress.is_closing)
-                                       : cursor.skip()));
+                                     : cursor.skip()));
     }
     return is_read ? std::optional(std::move(progress)) : std::nullopt;
 }

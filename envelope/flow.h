@@ -102,11 +102,12 @@ inline SharedError shared_error(ErrorFields error) {
 struct Fate {
     enum class Kind : std::uint8_t {
         handled,
-        raised,    // by their handler: only a sender that waits for them hears of that
+        raised,    // by their handler. In SETTLED: an error answer tells their sender, too
         failed,    // their sender gets the error
         refused,   // by a router: the receiver of a hairpin's answer gets the error, too
         released,  // no handler has begun them, so they can go to another instance
         doubted,   // the same, but a handler may have begun them
+        queued,    // only in SETTLED: a pool has them, and their real fate follows
     };
 
     std::uint64_t first = 0;
@@ -122,9 +123,20 @@ struct Fate {
     bool extend(const Fate& next);
 };
 
+// A hairpin has run if its answer fails, whatever the answer's error says.
+Fate as_fate_of_hairpin(Fate of_answer);
+
 void append_fates(base::Bytes& to, std::span<const Fate> fates);
 // About how many bytes append_fates() writes for it.
 std::size_t packed_size(const Fate& fate);
+
+// How an instance keeps up with its messages.
+enum class Lag : std::uint8_t {
+    none,
+    behind,  // all its handlers have been busy for a while
+    stuck,   // they finish nothing
+    ending,  // it has given up its name, and works off its backlog
+};
 
 // The last router tells the first one how far a flow has got.
 struct Receipt {
@@ -142,6 +154,8 @@ struct Receipt {
     // While nothing is received: the router has forgotten no flow that was in use so lately.
     std::optional<std::uint64_t> memory_ms{};
     std::uint64_t hops = 0;  // that the released messages of a bounce had left
+    Lag lag = Lag::none;     // of the worst instance at which messages of the flow wait
+    Lag machine_lag = Lag::none;  // of the machine's best instance
 };
 
 void append_receipt(base::Bytes& to, const Receipt& receipt);
@@ -153,6 +167,7 @@ struct Probe {
     FlowNumber skipped = 0;      // so many messages will never come, from the probe's number on
     bool wants_history = false;  // a receipt may have been lost
     bool is_last = false;        // the first router has forgotten the flow, and wants no receipt
+    FlowNumber recall_from = 0;  // unless it is 0, an instance that lags shall give these back
 };
 
 void append_probe(base::Bytes& to, const Probe& probe);
@@ -187,7 +202,6 @@ struct Progress {
     std::optional<std::uint64_t> ahead;  // messages that it may begin before its next PROGRESS
     std::uint64_t reports_read = 0;      // SETTLED frames, on this connection
     bool is_whole = false;               // it lists all flows, and not only those that have changed
-    bool is_closing = false;
 };
 
 std::optional<Progress> read_progress(base::ByteView body);

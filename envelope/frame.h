@@ -45,6 +45,8 @@ enum class Kind : std::uint8_t {
     settled = 27,
     flow = 28,
     progress = 29,
+    recall = 30,
+    asked = 31,
 };
 
 namespace flag {

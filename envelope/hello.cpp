@@ -20,12 +20,13 @@ using base::Result;
 
 constexpr std::size_t program_bytes_max = 64;
 
-constexpr std::array<std::string_view, 30> hello_keys = {
+constexpr std::array<std::string_view, 31> hello_keys = {
     "protocol",     "role",     "machineId", "incarnation",    "services", "token",
     "session",      "received", "address",   "limits",         "carries",  "connect",
     "introduction", "to",       "calls",     "accept",         "jobs",     "direct",
     "observed",     "idleMs",   "dialPort",  "ownFrames",      "lastPath", "backlog",
-    "topics",       "flows",    "earlier",   "catalogPatches", "seeds",    "release"};
+    "topics",       "flows",    "earlier",   "catalogPatches", "seeds",    "release",
+    "outcomes"};
 
 // A neighbour of oldest_release uses a feature only if it sees its flag.
 constexpr std::array<std::string_view, 6> neighbour_flags = {
@@ -138,8 +139,8 @@ bool read_hello_key(Cursor& cursor, std::string_view key, Hello& hello, bool& ro
     if (key == "calls") {
         return cursor.read_boolean(hello.calls);
     }
-    if (key == "flows") {
-        return cursor.read_boolean(hello.flows);
+    if (key == "flows" || key == "outcomes") {
+        return cursor.read_boolean(key == "flows" ? hello.flows : hello.outcomes);
     }
     if (key == "earlier") {
         return cursor.read_unsigned(hello.earlier);
@@ -331,8 +332,9 @@ void append_hello(base::Bytes& to, const Hello& hello) {
                (hello.idle_ms == 0 ? 0U : 1U) + (hello.dial_port == 0 ? 0U : 1U) +
                (hello.own_frames ? 1U : 0U) + (hello.last_path ? 1U : 0U) +
                (hello.backlog ? 1U : 0U) + (hello.topics ? 1U : 0U) + (hello.flows ? 1U : 0U) +
-               (hello.earlier == 0 ? 0U : 1U) + (hello.release.empty() ? 0U : 1U) +
-               (has_flags ? neighbour_flags.size() : 0U) + (hello.seeds.empty() ? 0U : 1U));
+               (hello.outcomes ? 1U : 0U) + (hello.earlier == 0 ? 0U : 1U) +
+               (hello.release.empty() ? 0U : 1U) + (has_flags ? neighbour_flags.size() : 0U) +
+               (hello.seeds.empty() ? 0U : 1U));
     packer.text("protocol").array(hello.protocol.size());
     for (const std::uint64_t version : hello.protocol) {
         packer.number(version);
@@ -379,6 +381,9 @@ void append_hello(base::Bytes& to, const Hello& hello) {
     }
     if (hello.backlog) {
         packer.text("backlog").boolean(true);
+    }
+    if (hello.outcomes) {
+        packer.text("outcomes").boolean(true);
     }
     if (hello.flows) {
         packer.text("flows").boolean(true);

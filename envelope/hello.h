@@ -51,6 +51,7 @@ struct Hello {
     bool backlog = false;     // the sender understands BACKLOG, DISCARD and allowances
     bool topics = false;      // the sender understands TOPIC
     bool flows = false;       // the sender understands SETTLED, FLOW and PROGRESS
+    bool outcomes = false;    // it also understands RECALL, ASKED and the fate `queued`
     std::uint64_t earlier = 0;  // envelopes that earlier connections of this session have brought
     std::string program{};      // the name of a client's program, for people
     std::string release{};      // of a router; empty if that is older than oldest_release

@@ -114,8 +114,12 @@ void from_json(const nlohmann::json& from, JobAttempts::Stored& stored) {
               from.value("orphans", stored.unclaimed), from.value("strays", stored.late_answers)};
 }
 
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(JobPeer, machine, is_protected)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(OutcomeFates::Awaited, report_to, receiver, service,
+                                                is_hairpin)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(OutcomeFates::Stored, followed, failures, awaited)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(KeptJobs, incarnations, owned, attempts, answers,
-                                                concluded)
+                                                concluded, fates)
 
 // A backlog can have a million messages, so each is an array.
 void to_json(nlohmann::json& to, const StoredLane::Message& one) {
@@ -147,8 +151,10 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Inflow, id, source, destination,
                                                 is_local, next, closed, is_awaited, is_restored,
                                                 is_unknown, is_shared, services, shares, history,
                                                 is_contested)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(SplitCalls::Call, report_to, open)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(SplitCalls, calls, last)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(StoredDelivery, lanes, inflows, reports, order,
-                                                forgotten)
+                                                forgotten, split)
 NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE_WITH_DEFAULT(Handover, machine, incarnation, made_at,
                                                 made_unix_ms, clients, jobs, envelopes,
                                                 awaited_pools, protected_calls, kept_jobs,

@@ -169,6 +169,7 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
     }
     ours.flows = connection.forwarding.flows.is_on = has_flows && ours.backlog;
     if (ours.flows) {
+        connection.forwarding.flows.has_outcomes = hello.outcomes;
         by_session_[{connection.session, connection.owner}] = connection.terminal.id();
         const bool goes_on = of_.forwarding.delivery.on_connected(connection) && before;
         ours.earlier = connection.forwarding.flows.earlier =
@@ -231,9 +232,6 @@ void LocalClients::on_progress(Connection& connection, base::ByteView body) {
     if (!progress || !connection.forwarding.flows.is_on) {
         ++connection.terminal.counters().skipped;
         return;
-    }
-    if (progress->is_closing) {
-        of_.refresh_table();
     }
     of_.forwarding.delivery.on_progress(connection, *progress, of_.now);
 }

@@ -117,6 +117,8 @@ Router::Router(Options options, base::Random random, base::Instant now,
                  &topics_},
                 forwarding_) {
     calls_.attach(farm_);
+    forwarding_.delivery.on_outcome(
+        std::bind_front(&OutcomeFates::on_fate, &farm_.jobs().gate().fates()));
     forwarding_.addresses.set_request_reader(traits_of_request);
     forwarding_.delivery.start(options_.flow_secret ^ base::Random(random).next(), now);
     calls_.tracer().seed(random);

@@ -338,10 +338,15 @@ public:
         forwarding_.own_services.on_http(std::move(callback));
     }
     // Sends an envelope in the name of a service that this router has asked.
-    void originate(const envelope::EnvelopeFields& fields, base::Instant now) {
+    void originate(const envelope::EnvelopeFields& fields, base::Instant now,
+                   const ReportTo& report_to = {}) {
         begin_call(now);
         refresh();
-        forwarding_.binder.originate(fields, 0, now, false);
+        forwarding_.binder.originate(fields, 0, now, false, report_to);
+    }
+    void settle(const ReportTo& report_to, const envelope::Fate& fate, base::Instant now) {
+        begin_call(now);
+        forwarding_.delivery.settle(report_to, fate, now);
     }
     // The daemon has given up an envelope that it had taken.
     void discard(envelope::Discard discard, base::Instant now) {
@@ -352,9 +357,7 @@ public:
     void log_unreceived(const envelope::ErrorFields& error, std::string_view terminal,
                         base::Instant now) {
         begin_call(now);
-        forwarding_.refuser.record().log().note(refusal_of(error.code), error.destination, {},
-                                                terminal, error.message + " (at " + error.at + ")",
-                                                now);
+        forwarding_.refuser.record().log().note(error, {}, terminal, now);
     }
 
     // For tests and the simulator. `changed` is called at once for every machine whose selected

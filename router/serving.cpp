@@ -86,22 +86,25 @@ envelope::CatalogEntries Router::own_catalog(const envelope::CatalogEntries& pre
 
 // A job can keep a program from answering PINGs. A pool's worker gets no more jobs than it has slots
 // anyway. Any other instance is excused only if nobody could take over, and only until the jobs that
-// it had when it fell silent are due.
+// it had when it fell silent are due. Messages are never due.
 bool Router::is_excused_by_work(Connection& client, bool is_silent) {
     if (!is_silent) {
         client.busy_until.reset();
         return false;
     }
     client.busy_until = client.busy_until.value_or(client.forwarding.work.owed_until());
-    const auto is_only_instance = [this](const std::string& name) {
+    const auto is_only_instance = [&](const std::string& name) {
+        if (now_ >= *client.busy_until &&
+            forwarding_.delivery.inflows().receivers().open_at(client.client_number, name) == 0) {
+            return false;
+        }
         refresh();
         const ServiceEntry* service = table_.service(name);
         return service != nullptr && std::ranges::count_if(service->offers, &Offer::up) == 1;
     };
     return farm_.pools().running().jobs().is_busy(client.terminal.id()) ||
-           (now_ < *client.busy_until &&
-            std::ranges::any_of(services_.attachments().names(client.terminal.id()),
-                                is_only_instance));
+           std::ranges::any_of(services_.attachments().names(client.terminal.id()),
+                               is_only_instance);
 }
 
 void Router::probe_services() {

@@ -5,6 +5,7 @@
 #include "sim/checks/recovery.h"
 #include "sim/faults/faults.h"
 #include "sim/workloads/broken_delivery.h"
+#include "sim/workloads/lagging_consumers.h"
 #include "sim/workloads/map_batch.h"
 #include "sim/workloads/message_load.h"
 #include "sim/workloads/pipeline.h"
@@ -367,11 +368,13 @@ std::vector<std::string> Totals::unmet_pairs() const {
 
 Outcome run(std::uint64_t seed, const RunOptions& options) {
     Outcome outcome = Run(seed, options).run();
-    if (outcome.violation.empty() && options.works.empty()) {
-        if (PipelineOutcome delivery = run_broken_delivery(seed, options.story);
-            !delivery.violation.empty()) {
-            outcome.violation = std::move(delivery.violation);
-            outcome.story = std::move(delivery.story);
+    for (const auto run_delivery : {run_broken_delivery, run_lagging_consumers}) {
+        if (outcome.violation.empty() && options.works.empty()) {
+            PipelineOutcome delivery = run_delivery(seed, options.story);
+            if (!delivery.violation.empty()) {
+                outcome.violation = std::move(delivery.violation);
+                outcome.story = std::move(delivery.story);
+            }
         }
     }
     if (outcome.violation.empty() && seed % 2 == 0 && options.works.empty()) {

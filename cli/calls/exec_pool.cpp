@@ -97,7 +97,7 @@ void ExecPool::start(std::uint64_t number, Job job) {
             command_error("timeout", "ran over its time (`jetway serve --limit`)"));
         late.process->kill(SIGKILL);
     });
-    const bool has_limit = !is_streamed || options_.limits_streams;
+    const bool has_limit = options_.time_limit > base::Duration{};
     running.limit->set(
         std::min(job.deadline, has_limit ? loop_.now() + options_.time_limit : base::never));
 }

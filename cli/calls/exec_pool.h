@@ -26,8 +26,7 @@ namespace jetway::cli {
 
 struct ExecOptions {
     std::string command;  // for /bin/sh -c
-    base::Duration time_limit = std::chrono::seconds(30);
-    bool limits_streams = false;                        // `time_limit` is for streamed calls, too
+    base::Duration time_limit{};                        // zero: none
     std::size_t output_limit = std::size_t{15} << 20U;  // bytes; a frame is 16 MiB
     // While this returns true, a command that SIGTERM has ended counts as given up.
     std::function<bool()> is_stopping{};

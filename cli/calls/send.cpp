@@ -34,13 +34,15 @@ struct OutgoingEnvelope {
     std::string reply_to;
     std::vector<std::string> headers;
     std::uint64_t count = 1;
+    bool awaits_outcomes = true;
+    std::optional<base::Duration> timeout{};  // for those, if the user has given one
 };
 
 // DEST, --reply-to, --header and --count.
 void add_one_way(CLI::App& app, OutgoingEnvelope& what);
 
-// Sends it and waits until the router has read it. Prints what was refused by then, and returns the
-// exit code.
+// Sends it and waits for its outcome, or only until the router has read it. Prints a failure, and
+// returns the exit code.
 int send_one_way(client::Client& client, const OutgoingEnvelope& what, const base::Bytes& data);
 
 namespace {
@@ -49,8 +51,12 @@ struct SendOptions {
     RouterOptions router;
     PayloadOptions payload;
     OutgoingEnvelope envelope;
-    bool is_paced = false;
+    bool has_no_wait = false;
 };
+
+std::optional<base::Duration> given_timeout(const CLI::App& verb, const RouterOptions& options) {
+    return verb.count("--timeout") > 0 ? std::optional(options.timeout) : std::nullopt;
+}
 
 // Warns of a pool without workers.
 bool may_be_pool(client::Client& client, const OutgoingEnvelope& what, base::Duration timeout) {
@@ -87,14 +93,8 @@ int run_send(const SendOptions& options) {
         may_be_pool(*client, what, options.router.timeout)) {
         what.reply_to = "echo";
     }
-    exit_code = send_one_way(*client, what, *data);
-    if (options.is_paced && exit_code == exit_yes) {
-        if (const base::Result<void> waited = client->await_room(what.destination, data->size());
-            !waited) {
-            return fail("send to " + what.destination, waited.error());
-        }
-    }
-    return exit_code;
+    what.awaits_outcomes = !options.has_no_wait && what.reply_to == options.envelope.reply_to;
+    return send_one_way(*client, what, *data);
 }
 
 }  // namespace
@@ -104,16 +104,16 @@ int send_one_way(client::Client& client, const OutgoingEnvelope& what, const bas
     warn_if_refused(client, what.reply_to, "no-route", "the answer may not reach " + what.reply_to);
     base::Error refusal;
     std::uint64_t refused = 0;
-    bool has_warned = false;
+    bool may_have_run = false;
+    // An answer that the user has not asked for may get lost.
+    const auto is_harmless = [&what](const base::Error& why) {
+        return why.cause.code == base::cause::answer_lost && what.reply_to.empty();
+    };
     client.set_events({.refused = [&](const base::Error& why) {
-        if (why.cause.code == base::cause::answer_lost) {  // a script must not resend it
-            if (!std::exchange(has_warned, true)) {
-                complain("warning: " + why.detail);
-            }
-            return;
+        if (!is_harmless(why)) {
+            refusal = refused++ == 0 ? why : refusal;
+            may_have_run = may_have_run || client.may_have_run();
         }
-        refusal = why;
-        ++refused;
     }});
     const base::Bytes headers = pack_headers(with_trace_context(what.headers));
     envelope::EnvelopeFields fields;
@@ -130,19 +130,23 @@ int send_one_way(client::Client& client, const OutgoingEnvelope& what, const bas
         client.send(fields);
         client.runtime().wait_until([&] { return client.unsent() < window; }, base::never);
     }
-    const base::Result<void> settled = client.settle();
+    const base::Result<void> settled = what.awaits_outcomes
+                                           ? client.await_outcomes(what.timeout)
+                                           : client.await_room(what.destination, data.size());
     client.set_events({});
     if (refused == 0) {
-        if (!settled && settled.error().code == "timeout") {
-            return fail(about,
-                        {"timeout", settled.error().detail + "; the envelope may still arrive"});
+        if (!settled && settled.error().code == "timeout" && !what.awaits_outcomes) {
+            return fail(about, {"timeout", settled.error().detail + "; the message can still run"});
         }
-        return settled ? exit_yes : fail(about, settled.error());
+        return settled || is_harmless(settled.error()) ? exit_yes : fail(about, settled.error());
     }
     const std::string which = what.count == 1 ? std::string()
                                               : " (" + console::format_count(refused) + " of " +
                                                     console::format_count(sent) + ")";
-    const int exit_code = fail(about + which, refusal);
+    const int exit_code = fail_call(about + which, refusal, may_have_run);
+    if (may_have_run && envelope::split_address(what.destination).everywhere()) {
+        return exit_some_missing;
+    }
     print_call_hint(client, what.destination, refusal.code);
     return exit_code;
 }
@@ -166,8 +170,11 @@ void add_one_way(CLI::App& verb, OutgoingEnvelope& what) {
 
 void add_send(CLI::App& verb, Context& context) {
     verb.footer(
-        "Exit code 0 means that this machine's router took the envelopes, not that they\n"
-        "arrived. A pool runs the job after this command has ended, and drops its answer.\n\n"
+        "Exit code 0 means that a handler has succeeded, and with --reply-to also that the\n"
+        "answer's handler has. The command waits until --timeout, or by default until no\n"
+        "outcome has come for 30 s. It then exits with 5, and the message can still run.\n"
+        "With @* or @**, the exit code is 7 if a listener has failed or was missed.\n\n"
+        "A pool runs the job after this command has ended, and drops its answer.\n\n"
         "Examples:\n"
         "  jetway send display-server 'hello'\n"
         "  jetway send gpu-server --file frame.bin --raw --reply-to display-server@machine-a\n"
@@ -177,10 +184,14 @@ void add_send(CLI::App& verb, Context& context) {
     const auto options = std::make_shared<SendOptions>();
     add_one_way(verb, options->envelope);
     add_payload(verb, options->payload);
-    verb.add_flag("--paced", options->is_paced,
-                  "If the service is behind, wait for its progress before exiting");
+    verb.add_flag("--no-wait", options->has_no_wait,
+                  "exit once the router has the message, without its outcome");
+    verb.add_flag("--paced")->group("");  // it is always paced
     add_router_options(verb, options->router);
-    verb.callback([options, &context] { context.exit_code = run_send(*options); });
+    verb.callback([options, &verb, &context] {
+        options->envelope.timeout = given_timeout(verb, options->router);
+        context.exit_code = run_send(*options);
+    });
 }
 
 namespace {
@@ -250,49 +261,52 @@ public:
         return exit_yes;
     }
 
-    // Asks first which machines have the service, to know when all have answered.
+    // The library gives an error for each machine that was asked, and has not answered.
     int everywhere() {
         const std::string about = "request to " + options_.envelope.destination;
-        const base::Result<Json> services =
-            client::control(client_, {"services", {}, {}}, options_.router.timeout);
-        if (!services) {
-            return fail(about, services.error());
-        }
-        std::multiset<std::string> missing = machines_with(*services);
-        const std::size_t expected = missing.size();
+        std::multiset<std::string> missing;
+        std::vector<base::Error> errors;
         std::size_t answered = 0;
-        std::size_t came = 0;
-        base::Error refusal;
         const base::Instant start = client_.runtime().now();
-        const base::Instant deadline = start + options_.router.timeout;
         bool ended = false;
+        bool may_have_run = false;
         const std::uint64_t asked =
-            client_.ask(fields_, deadline, [&](const base::Result<envelope::EnvelopeView>& answer) {
-                if (!answer) {
-                    ended = !client_.waits_for(asked);
-                    if (!ended && (expected > 1 || answered > 0)) {  // else it is printed below
-                        complain(about + ": " + answer.error().code + ": " + answer.error().detail);
-                    }
-                    if (refusal.code.empty() || answer.error().code != "timeout") {
-                        refusal = answer.error();
-                    }
-                } else {
-                    ++answered;
-                    missing.extract(std::string(envelope::split_address(answer->source).machine));
-                    show_one(*answer, client_.runtime().loop().now() - start);
-                }
-                ended = ended || ++came >= expected;
-                return !ended;
-            });
+            client_.ask(fields_, start + options_.router.timeout,
+                        [&](const base::Result<envelope::EnvelopeView>& answer) {
+                            ended = !client_.waits_for(asked);
+                            if (answer) {
+                                ++answered;
+                                show_one(*answer, client_.runtime().loop().now() - start);
+                            } else if (!ended || (answered == 0 && errors.empty()) ||
+                                       answer.error().code != "timeout") {
+                                errors.push_back(answer.error());
+                                may_have_run = may_have_run || client_.may_have_run();
+                                ended = ended || !envelope::valid_name(client_.failed_machine());
+                                if (!ended) {
+                                    missing.insert(client_.failed_machine());
+                                }
+                            }
+                            return !ended;
+                        });
         client_.runtime().wait_until([&] { return ended; }, base::never);
-        if (answered >= std::max<std::size_t>(1, expected)) {
+        if (errors.empty()) {
             return exit_yes;
         }
+        const auto is_silence = [](const base::Error& why) { return why.code == "timeout"; };
+        for (const base::Error& why : errors) {
+            if (!is_silence(why) &&
+                (answered > 0 || errors.size() > 1)) {  // else it is printed below
+                complain(about + ": " + why.code + ": " + why.detail);
+            }
+        }
         if (answered == 0) {
-            const int exit_code = fail_call(about, refusal, came > 1 || client_.may_have_run());
-            print_call_hint(client_, options_.envelope.destination, refusal.code);
+            const auto refusal = std::ranges::find_if_not(errors, is_silence);
+            const base::Error& why = refusal != errors.end() ? *refusal : errors.front();
+            const int exit_code = fail_call(about, why, may_have_run);
+            print_call_hint(client_, options_.envelope.destination, why.code);
             return exit_code;
         }
+        const std::size_t expected = answered + errors.size();
         const char* what_is_missing = options_.envelope.destination.ends_with("@**")
                                           ? " answered; no answer from an instance on "
                                           : " answered; no answer from ";
@@ -323,22 +337,6 @@ private:
                options_.envelope.count == 1 && is_stdout_new_file() &&
                (text.size() > max_line_size || text.find('\n') != std::string_view::npos ||
                 text.size() == show_exactly(fields_.data).size());
-    }
-
-    // A machine stands there once for each answer.
-    std::multiset<std::string> machines_with(const Json& services) const {
-        const envelope::Address to = envelope::split_address(options_.envelope.destination);
-        std::multiset<std::string> machines;
-        for (const Json& service : console::list_at(services, "services")) {
-            if (console::text_at(service, "name") == to.service &&
-                (to.every_instance() ||
-                 !machines.contains(console::text_at(service, "machineId"))) &&
-                console::flag_at(service, "reachable") &&
-                console::text_at(service, "health") == "up") {
-                machines.insert(console::text_at(service, "machineId"));
-            }
-        }
-        return machines;
     }
 
     void show_one(const envelope::EnvelopeView& answer, base::Duration took) const {
@@ -400,7 +398,7 @@ void add_request(CLI::App& verb, Context& context) {
     verb.footer(
         "Prints strings and bytes as they are, and everything else as JSON. With @* it prints a\n"
         "line for each machine, with @** for each instance; the exit code is 7 if some did not\n"
-        "answer. With --reply-to it does not wait for the answer. Ctrl-C cancels the request.\n\n"
+        "answer. With --reply-to it does what `jetway send` does. Ctrl-C cancels the request.\n\n"
         "A string that lacks a final newline gets one, unless it contains a NUL byte, or you\n"
         "give --no-newline, or it is the content of a file: `--raw <IN >OUT`.\n\n"
         "--stream sends input of any length, and prints the answer as it comes. --timeout is then\n"
@@ -421,7 +419,10 @@ void add_request(CLI::App& verb, Context& context) {
         ->excludes("--json", "--reply-to", "--count");
     verb.add_flag("--newline", options->newline, "always end a string with a newline")
         ->excludes("--no-newline", "--stream");
-    verb.callback([options, &context] { context.exit_code = run_request(*options, context); });
+    verb.callback([options, &verb, &context] {
+        options->envelope.timeout = given_timeout(verb, options->router);
+        context.exit_code = run_request(*options, context);
+    });
 }
 
 }  // namespace jetway::cli

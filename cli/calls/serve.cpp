@@ -69,6 +69,11 @@ int run_listen(const ListenOptions& options) {
             service.client().answer(job, no_streams("jetway listen"));
             return;
         }
+        if (const base::Result<void> showable = check_showable(view.data); !is_done && !showable) {
+            fail("data from " + std::string(view.source), showable.error());
+            service.client().refuse(job, showable.error());
+            return;
+        }
         bool is_printed = false;
         if (!is_done) {
             print(line_of(view, options.json, service.client()));
@@ -355,10 +360,9 @@ void add_serve(CLI::App& verb, Context& context) {
         ->type_name("N")
         ->capture_default_str()
         ->check(CLI::Range(1, 1'000));
-    const CLI::Option* limit =
-        add_duration(verb, "--limit", options->exec.time_limit,
-                     "how long a command may run; the default applies only to plain requests, and "
-                     "not to streamed calls or --files");
+    add_duration(verb, "--limit", options->exec.time_limit,
+                 "how long a command may run; by default as long as its caller waits")
+        ->default_str("");
     add_duration(verb, "--shutdown-timeout", options->shutdown_timeout,
                  "how long jobs may go on after SIGTERM; by default they all finish")
         ->default_str("");
@@ -382,11 +386,10 @@ void add_serve(CLI::App& verb, Context& context) {
         verb.add_flag("--json-data", options->json, "the command prints JSON; streams carry bytes");
     verb.add_flag("--raw", options->raw, "the command prints bytes")->excludes(json);
     add_router_options(verb, options->router);
-    verb.callback([options, limit, &verb, &context] {
+    verb.callback([options, &verb, &context] {
         options->entry.own = {.weight = verb.count("--weight") > 0,
                               .version = verb.count("--version") > 0,
                               .capabilities = verb.count("--capabilities") > 0};
-        options->exec.limits_streams = limit->count() > 0;
         context.exit_code = run_serve(*options);
     });
 }

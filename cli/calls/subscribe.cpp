@@ -26,7 +26,6 @@ struct SubscribeOptions {
     bool json = false;
     bool raw = false;
     bool to_terminal = false;
-    bool wait_for_router = false;
 };
 
 base::Instant end_of(client::Runtime& runtime, const SubscribeOptions& options) {
@@ -138,10 +137,7 @@ private:
                 failure_ = result.error();
             }
         });
-        const base::Instant limit =
-            options_.wait_for_router ? base::never : runtime_.now() + options_.router.timeout;
-        if (!runtime_.wait_until([this] { return is_answered_ || is_stopping_; },
-                                 std::min(deadline_, limit))) {
+        if (!runtime_.wait_until([this] { return is_answered_ || is_stopping_; }, deadline_)) {
             failure_ = base::Error{"timeout", "the router did not confirm it in time"};
         }
     }
@@ -243,18 +239,9 @@ int run_subscribe(const SubscribeOptions& options) {
     }
     client::Runtime runtime;
     int exit_code = exit_yes;
-    if (options.wait_for_router) {
-        const base::Instant deadline = end_of(runtime, options);
-        const auto client = await_router(runtime, options, deadline, exit_code);
-        return client ? SubscribeCommand(*client, options, deadline).run() : exit_code;
-    }
-    if (const auto client = reach_router(runtime, options.router, exit_code)) {
-        return SubscribeCommand(*client, options, end_of(runtime, options)).run();
-    }
-    if (exit_code == exit_no_router) {
-        complain("to wait for a router that has not started yet, add --wait-for-router");
-    }
-    return exit_code;
+    const base::Instant deadline = end_of(runtime, options);
+    const auto client = await_router(runtime, options, deadline, exit_code);
+    return client ? SubscribeCommand(*client, options, deadline).run() : exit_code;
 }
 
 }  // namespace
@@ -281,8 +268,7 @@ void add_subscribe(CLI::App& verb, Context& context) {
         });
     verb.add_flag("--latest", options->filter.latest, "get only the newest value of each topic");
     verb.add_flag("--direct", options->filter.direct, "get a copy straight from each source");
-    verb.add_flag("--wait-for-router", options->wait_for_router,
-                  "if there is no router yet, wait for it");
+    verb.add_flag("--wait-for-router")->group("");  // it always waits
     verb.add_option("--count", options->count, "exit after N messages")->type_name("N");
     add_duration(verb, "--for", options->time_limit, "exit after this time, with exit code 5")
         ->default_str("");

@@ -1,5 +1,4 @@
 # The same services on one machine.
-calls: {wait: 10s}
 machines:
   machine-a:
     services: [pty-server, parser-server, gpu-server, encoder-server, ffmpeg, display-server]

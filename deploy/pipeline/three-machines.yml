@@ -1,8 +1,5 @@
 # The pipeline on three machines. Each pair has a link, so any one link may fail.
 
-# Calls wait so long for a service that restarts.
-calls: {wait: 10s}
-
 machines:
   machine-a:
     services: [pty-server, encoder-server, ffmpeg, display-server]

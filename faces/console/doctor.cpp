@@ -362,6 +362,13 @@ private:
                         ", and has lost " + format_plural(missed, "event"),
                     at("terminals", router.machine));
             }
+            if (const std::uint64_t stuck = number_at(row, "stuckMs"); stuck > 0 && !is_stalled) {
+                add(Severity::warning, router.machine,
+                    "instance " + text_at(row, "name") + " of " + text_at(row, "stuckService") +
+                        " has finished no message for " + std::to_string(stuck / 1'000) +
+                        " s: its handler hangs, or has a long job",
+                    at("terminals", router.machine));
+            }
             if (held < slow_ms || is_stalled) {
                 continue;
             }

@@ -168,7 +168,7 @@ const std::vector<Verb>& own_verbs() {
                  "  job_memory      how many bytes of running jobs a caller's router keeps\n"
                  "  spread          `all`: jobs don't prefer their caller's own machine\n"
                  "                  `nearest`: jobs take the nearest free slot\n"
-                 "  queries         `direct`: lists of models and health checks need no slot\n"
+                 "  queries         `queued`: lists of models and health checks take a slot\n"
                  "An empty value restores the default.\n"
                  "What you don't name stays as it is. It holds in the whole mesh until\n"
                  "`decisions --clear`, or until the service's policy in the file changes.\n",

@@ -47,6 +47,12 @@ inline Refusal refusal_of(std::string_view code) {
                                         : Refusal::link_lost;
 }
 
+// The error goes to the sender, because `replyTo` may be part of the fault.
+inline bool ignores_reply_to(Refusal refusal) {
+    return refusal == Refusal::bad_envelope || refusal == Refusal::forbidden_source ||
+           refusal == Refusal::forbidden;
+}
+
 using Refusals = std::array<std::uint64_t, refusal_codes.size()>;
 
 struct Counters {

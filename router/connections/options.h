@@ -79,8 +79,9 @@ struct Options {
     services::Check check;
     // How long a request without an answer counts as in flight.
     base::Duration request_timeout = std::chrono::seconds(30);
+    static constexpr base::Duration usual_wait = std::chrono::seconds(10);
     base::Duration wait{};  // for the services whose policy has none
-    std::string issuer{};   // its `wait` applies if this machine has none
+    std::string issuer{};   // its `wait` applies if this machine has the usual one
     terminal::Options terminal;
     streams::Options streams{};
     tracing::Options tracing{};

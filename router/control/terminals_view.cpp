@@ -56,6 +56,8 @@ Answer answer_terminals(const RouterState& router, const ControlRequest& /*reque
         } else {
             envelope::Packer(held_ms).nil();
         }
+        const auto stuck =
+            router.forwarding.delivery.inflows().lags().stuck_at(connection.client_number);
         shown.insert(terminal.name());
         rows.add("name", terminal.name(), "type", type_name(terminal.type()), "state",
                  terminal::state_name(terminal.state()), "peer",
@@ -66,7 +68,10 @@ Answer answer_terminals(const RouterState& router, const ControlRequest& /*reque
                  counters.bytes_out, "refused", counters.refused, "unhealthy", connection.unhealthy,
                  "heldMs", held_ms, "stalled",
                  router.forwarding.backpressure.is_stalled(terminal.id()), "missedEvents",
-                 connection.forwarding.missed_events);
+                 connection.forwarding.missed_events, "stuckService",
+                 stuck ? stuck->service : std::string(), "stuckMs",
+                 static_cast<std::uint64_t>(
+                     stuck ? base::to_microseconds(router.now - stuck->since) / 1000 : 0));
     });
     for (const ConfiguredLink& link : router.links.configured()) {
         if (!shown.contains(link.name)) {

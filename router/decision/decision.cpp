@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <set>
 
 #include "envelope/address.h"
 
@@ -83,6 +84,36 @@ void leave_out_suspect(std::vector<services::Candidate>& candidates) {
     }
 }
 
+// An instance that is stuck is the last resort. One that is behind leaves its turn only to an equal
+// one, and never under `sticky`.
+template <typename LagOf>
+void narrow_by_lag_and_version(std::vector<services::Candidate>& among, const Destination& to,
+                               std::string_view caller, const LagOf& lag_of, base::Instant now) {
+    using enum services::Policy::Kind;
+    const services::Policy& policy = *to.service->policy;
+    const auto leave_out = [&](Lag lag, const auto& class_of) {
+        std::set<std::uint64_t> better;
+        for (std::size_t i = 0; i < among.size(); ++i) {
+            if (among[i].usable && lag_of(i) < lag) {
+                better.insert(class_of(among[i]));
+            }
+        }
+        for (std::size_t i = 0; i < among.size(); ++i) {
+            among[i].usable =
+                among[i].usable && (lag_of(i) < lag || !better.contains(class_of(among[i])));
+        }
+    };
+    if (to.service->lags.any(now)) {
+        leave_out(Lag::stuck, [](const auto&) { return 0U; });
+    }
+    policy.split.narrow(among, caller, to.wanted.version);
+    if (to.service->lags.any(now) && policy.kind != sticky) {
+        leave_out(Lag::behind, [&policy](const services::Candidate& one) {
+            return policy.kind == nearest ? one.cost : policy.kind == weighted ? one.weight : 0;
+        });
+    }
+}
+
 }  // namespace
 
 Decision Decider::at_first(const Destination& to, std::string_view text) const {
@@ -129,6 +160,9 @@ Decision Decider::among_machines(const Destination& to, std::string_view text, b
             // Prefer a machine that isn't held.
             const MachineEntry* open = open_machine(service, turn, not_here);
             chosen = open != nullptr ? open : chosen;
+        }
+        if (service.lags.any(now_)) {
+            chosen = least_lagging(service, turn, *chosen, not_here);
         }
         if (is_left_out(*chosen, not_here)) {
             chosen = nullptr;
@@ -211,7 +245,10 @@ const MachineEntry* Decider::by_policy(const Destination& to, bool not_here, Pic
             among[i].usable = among[i].usable && !backpressure_.held_at(machine, service);
         }
     }
-    policy.split.narrow(among, caller_of(policy), to.wanted.version);
+    const auto lag_of = [&](std::size_t i) {
+        return service.lags.of(table_.machine_at(service.places[i].machine).name, now_);
+    };
+    narrow_by_lag_and_version(among, to, caller_of(policy), lag_of, now_);
     const std::optional<std::size_t> chosen = state.among.peek(among, key_of(policy));
     if (!chosen) {
         return nullptr;
@@ -247,13 +284,37 @@ TerminalId Decider::by_policy_here(const Destination& to, Pick& pick) const {
     for (std::size_t i = 0; any_open && i < among.size(); ++i) {
         among[i].usable = among[i].usable && is_open(i);
     }
-    policy.split.narrow(among, caller_of(policy), to.wanted.version);
+    const auto lag_of = [&](std::size_t i) { return service.lags.of(service.here[i], now_); };
+    narrow_by_lag_and_version(among, to, caller_of(policy), lag_of, now_);
     const std::optional<std::size_t> chosen = state.here.peek(among, key_of(policy));
     if (!chosen) {
         return 0;
     }
     pick = {&state.here, among, *chosen};
     return service.here[*chosen];
+}
+
+// The same rule as in narrow_by_lag_and_version(), for `nearest` without candidates.
+const MachineEntry* Decider::least_lagging(const ServiceEntry& service, std::uint32_t turn,
+                                           const MachineEntry& chosen, bool not_here) const {
+    const MachineEntry* best = &chosen;
+    Lag least = service.lags.of(chosen.name, now_);
+    const auto consider = [&](std::uint32_t index, Lag below) {
+        const MachineEntry& machine = table_.machine_at(index);
+        if (const Lag lag = service.lags.of(machine.name, now_);
+            lag < below && machine.is_sound() && !is_left_out(machine, not_here) &&
+            !backpressure_.held_at(machine, service)) {
+            best = &machine;
+            least = lag;
+        }
+    };
+    for (std::size_t i = 0; i < service.nearest.size() && least != Lag::none; ++i) {
+        consider(service.nearest[(turn + i) % service.nearest.size()], least);
+    }
+    for (std::size_t i = 0; i < service.reachable.size() && least >= Lag::stuck; ++i) {
+        consider(service.reachable[i], Lag::stuck);
+    }
+    return best;
 }
 
 const MachineEntry* Decider::open_machine(const ServiceEntry& service, std::uint32_t turn,
@@ -297,15 +358,22 @@ Decision Decider::here(const Destination& to, std::string_view text, bool may_re
     } else if (service != nullptr && !service->here.empty()) {
         // The choices of the machine and of the instance share one turn, so that both alternate.
         const std::uint32_t turn = service->turn + turns;
-        TerminalId second_best = 0;  // up, but congested or unhealthy
+        TerminalId second_best = 0;  // up, but it lags, or is congested or unhealthy
+        Lag least = Lag::ending;
         for (std::size_t i = 0; i < service->here.size(); ++i) {
             const TerminalId terminal = service->here[(turn + i) % service->here.size()];
             const Connection* taker = connections_.find(terminal);
             if (taker != nullptr && taker->terminal.up()) {
-                if (!backpressure_.congested(terminal, service->name) && !taker->unhealthy) {
+                const Lag lag = backpressure_.congested(terminal, service->name) || taker->unhealthy
+                                    ? Lag::stuck
+                                    : service->lags.of(terminal, now_);
+                if (lag == Lag::none) {
                     return delivery_to(terminal, std::max(turns, std::uint8_t{1}));
                 }
-                second_best = second_best != 0 ? second_best : terminal;
+                if (second_best == 0 || lag < least) {
+                    second_best = terminal;
+                    least = lag;
+                }
             }
         }
         if (second_best != 0) {

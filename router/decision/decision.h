@@ -114,6 +114,8 @@ private:
     TerminalId by_policy_here(const Destination& to, Pick& pick) const;
     std::string_view key_of(const services::Policy& policy) const;
     std::string_view caller_of(const services::Policy& policy) const;
+    const MachineEntry* least_lagging(const ServiceEntry& service, std::uint32_t turn,
+                                      const MachineEntry& chosen, bool not_here) const;
     const MachineEntry* open_machine(const ServiceEntry& service, std::uint32_t turn,
                                      bool not_here) const;
 };

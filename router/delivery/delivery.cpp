@@ -33,46 +33,74 @@ std::uint64_t StoredDelivery::unreceived() const {
 
 // --- Fates
 
-// A hairpin has run if its answer fails, whatever the answer's error says.
 void Delivery::settle(const ReportTo& to, Fate fate, base::Instant now) {
+    using enum ReportTo::Kind;
     fate.first = to.number;
-    if (to.kind == ReportTo::Kind::hairpin && fate.has_error()) {
+    if (to.kind == hairpin || to.kind == answer) {
+        fate = envelope::as_fate_of_hairpin(std::move(fate));
+    }
+    if (to.kind == part && fate.has_error() && fate.error->is_not_run) {  // other parts may have
         envelope::ErrorFields error = *fate.error;
-        error.message =
-            "it has run, but its answer has failed: " + error.code + ": " + error.message;
-        error.code = refusal_code(Refusal::link_lost);
         error.is_not_run = false;
-        error.has_begun = true;
-        error.cause = base::cause::answer_lost;
-        fate.kind = std::min(fate.kind, Fate::Kind::failed);
         fate.error = envelope::shared_error(std::move(error));
     }
-    if (to.kind == ReportTo::Kind::sender) {
+    if (to.is_of_split_call()) {
+        settle(split_.end_part(to, fate.has_error()), fate, now);
+    } else if (to.kind == outcome) {
+        on_outcome_(to.party, fate, now);
+    } else if (to.kind == sender && reports_.knows(to.party)) {
         reports_.add(to.party, fate, now);
-    } else if (to.is_set()) {
+    } else if (to.kind == sender && fate.has_error()) {  // only the log is left to tell
+        const std::string client = std::string(envelope::client_prefix) + std::to_string(to.party);
+        of_.outlet.refuser().record().log().note(
+            *fate.error, to.party != 0 ? envelope::make_address(client, of_.options.machine) : "",
+            {}, now);
+    } else if (to.kind == flow || to.kind == hairpin) {
         inflows_.settle(to.party, fate, now);
     }
 }
 
+ReportTo Delivery::split(const ReportTo& whole, std::size_t parts) {
+    if (Inflow* flow = whole.kind == ReportTo::Kind::flow ? inflows_.find(whole.party) : nullptr) {
+        flow->is_deciding = false;
+    }
+    return split_.split(whole, parts);
+}
+
 // Error envelopes go where they would go without a flow.
-void Delivery::on_settled(const Outflow& flow, const ReportTo& report_to, const Fate& fate,
+void Delivery::on_settled(const Outflow& flow, const ReportTo& report_to, const Fate& reported,
                           const Transit* message, base::Instant now) {
-    settle(report_to, fate, now);
-    if (fate.kind < Fate::Kind::failed) {
-        return;
+    if (!reported.has_error()) {
+        return settle(report_to, reported, now);
     }
     const Lane& lane = *flow.lane;
-    const bool is_sender_told = report_to.kind == ReportTo::Kind::sender;
-    of_.counters.failed += flow.has_messages ? 1 : 0;
-    if (is_sender_told && !reports_.knows(report_to.party)) {
-        of_.outlet.refuser().record().log().note(refusal_of(fate.error->code), lane.destination,
-                                                 lane.source, {},
-                                                 {fate.error->message, fate.error->cause}, now);
+    const ReportTo listener = split_.listener_of(report_to);
+    Fate fate = reported;
+    envelope::ErrorFields error = *fate.error;
+    error.destination = Refuser::address_of_copy(lane.destination, flow.machine);
+    fate.error = envelope::shared_error(std::move(error));
+    // The sender gets the handler's error now, unless the handler's answer brings it.
+    const bool is_raised = fate.kind == Fate::Kind::raised;
+    const bool is_end = listener.kind == ReportTo::Kind::sender || !listener.is_set();
+    if (is_raised && is_end && message != nullptr && !message->view.is_answer() &&
+        !(wants_answer(message->view) && message->view.answer_to() == message->view.source)) {
+        fate.kind = Fate::Kind::failed;
+    } else if (is_raised && listener.kind == ReportTo::Kind::sender && message == nullptr) {
+        fate.kind = Fate::Kind::failed;
     }
-    if ((fate.kind == Fate::Kind::refused || !flow.has_messages) && message != nullptr) {
-        of_.outlet.refuser().send_error(*message, *fate.error, is_sender_told, now);
+    settle(report_to, fate, now);
+    if (fate.kind < Fate::Kind::failed || (report_to.stays_with_instance() && !is_end)) {
+        return;
+    }
+    const bool is_sender_told = listener.kind == ReportTo::Kind::sender;
+    of_.counters.failed += flow.has_messages ? 1 : 0;
+    if ((fate.kind == Fate::Kind::refused || !flow.has_messages) && !is_raised &&
+        message != nullptr) {
+        Transit refused = *message;
+        refused.pin = flow.machine;
+        of_.outlet.refuser().send_error(refused, *fate.error, is_sender_told, now);
     } else if (!is_sender_told && (message == nullptr || message->view.error.empty())) {
-        discards_.notify(lane.source, lane.destination, *fate.error, now);
+        discards_.notify(lane.source, fate.error->destination, *fate.error, now);
     }
 }
 
@@ -141,7 +169,9 @@ Delivery::Told Delivery::on_refused(const Transit& message, Refusal refusal,
         return Told::everybody;
     }
     // The farm sends the error of a job itself.
-    const bool gets_envelope = message.job.role != JobRole::none;
+    const bool gets_envelope =
+        message.job.role != JobRole::none && Refuser::goes_to_sender(message.view, refusal);
+    const ReportTo listener = split_.listener_of(to);
     envelope::ErrorFields told = error;
     told.is_not_run =
         error.is_not_run || (to.kind == ReportTo::Kind::flow && !message.is_possible_duplicate());
@@ -150,14 +180,14 @@ Delivery::Told Delivery::on_refused(const Transit& message, Refusal refusal,
             .error = envelope::shared_error(std::move(told))},
            now);
     // A whole backlog can fail at once, and these errors wait for their turn.
-    if (to.kind != ReportTo::Kind::sender && message.delivery.was_released &&
+    if (listener.kind != ReportTo::Kind::sender && message.delivery.was_released &&
         message.sort == Sort::message && message.view.id.empty() && message.view.error.empty()) {
         discards_.notify(message.view.source, message.view.destination, error, now);
         return Told::everybody;
     }
-    return to.kind == ReportTo::Kind::flow     ? Told::everybody
-           : to.kind == ReportTo::Kind::sender ? Told::sender
-                                               : Told::nobody;
+    return listener.kind == ReportTo::Kind::flow     ? Told::everybody
+           : listener.kind == ReportTo::Kind::sender ? Told::sender
+                                                     : Told::nobody;
 }
 
 // A misspelt name gets no such advice.
@@ -225,10 +255,6 @@ void Delivery::on_progress(const Connection& client, const envelope::Progress& p
     reports_.on_confirmed(client.client_number, progress.reports_read);
     inflows_.on_progress(client, progress, now);
     inflows_.receipts().send_local(now);
-    if (progress.is_closing && !is_stopped_) {
-        lanes_.end_patience(client.address, now);
-        reports_.write(now);
-    }
 }
 
 void Delivery::count_losses(const std::vector<FlowReceivers::Loss>& losses, base::Instant now) {
@@ -265,6 +291,9 @@ void Delivery::turn(base::Instant now) {
     if (now >= inflows_.next_review()) {
         count_losses(inflows_.review(now), now);
     }
+    if (now >= inflows_.lags().next_review()) {
+        inflows_.lags().review(now);
+    }
     if (now >= inflows_.receipts().next_deadline()) {
         inflows_.receipts().send_all(now);
     }
@@ -296,13 +325,42 @@ void Delivery::stop(base::Instant now) {
     is_stopped_ = true;
 }
 
+// Only the parts that a flow has outlast this router.
+void Delivery::fail_parts_left_behind(const std::vector<StoredLane>& lanes, base::Instant now) {
+    std::map<std::uint64_t, SplitCalls::Call> missing = split_.calls;
+    const auto count = [&missing](const std::vector<StoredLane::Message>& messages) {
+        for (const StoredLane::Message& one : messages) {
+            if (one.kept.report_to.is_of_split_call()) {
+                --missing[one.kept.report_to.party].open;
+            }
+        }
+    };
+    for (const StoredLane& lane : lanes) {
+        count(lane.parked);
+        for (const auto* flows : {&lane.flows, &lane.calls}) {
+            std::ranges::for_each(*flows, count, &StoredLane::Flow::messages);
+        }
+    }
+    const envelope::SharedError error = envelope::shared_error(
+        {"link-lost", "its router stopped while it was under way", of_.options.machine, {}});
+    for (const auto& [id, call] : missing) {
+        if (call.open != 0) {
+            settle({id, 0, ReportTo::Kind::part}, {.kind = Fate::Kind::failed, .error = error},
+                   now);
+        }
+    }
+}
+
 StoredDelivery Delivery::store(base::Instant now) {
     for (const envelope::FlowTag& tag : of_.outlet.take_unacknowledged()) {
         outflows_.fail_unsent(tag, std::bind_front(&Lanes::has_living_sender, &lanes_), now);
     }
     inflows_.receipts().send_all(now);
-    StoredDelivery stored{
-        outflows_.store(now), {}, reports_.store(now), order_, inflows_.forgotten()};
+    std::vector<StoredLane> lanes = outflows_.store(now);
+    fail_parts_left_behind(lanes, now);
+    inflows_.receipts().send_all(now);
+    StoredDelivery stored{std::move(lanes),     {},    reports_.store(now), order_,
+                          inflows_.forgotten(), split_};
     for (auto& [service, used_at] : stored.forgotten) {
         used_at -= now - base::Instant{};
     }
@@ -321,6 +379,7 @@ void Delivery::restore(StoredDelivery stored, std::uint64_t incarnation, base::D
     order_ = stored.order;
     const bool is_recent = age < ClientSessions::lifetime;
     if (is_recent) {
+        split_ = std::move(stored.split);
         reports_expire_at_ = now + ClientSessions::lifetime - age;
         for (auto& [client, reports] : stored.reports) {
             reports_.restore(client, std::move(reports), reports_expire_at_);

@@ -16,6 +16,7 @@
 #include "router/delivery/inflows.h"
 #include "router/delivery/outflows.h"
 #include "router/delivery/sender_reports.h"
+#include "router/delivery/split_calls.h"
 #include "router/refusals/discards.h"
 #include "router/refusals/refuser.h"
 
@@ -28,6 +29,7 @@ struct StoredDelivery {
     std::uint64_t order = 0;  // 0 if the router knew no flows
     Inflows::Forgotten forgotten{
         {"", base::Instant{} - Availability::flow_outage}};  // from the hand-over
+    SplitCalls split{};
 
     std::uint64_t unreceived() const;
 };
@@ -70,6 +72,10 @@ public:
                                     const std::string& service, bool wants_answer,
                                     base::Instant now);
     void settle(const ReportTo& to, envelope::Fate fate, base::Instant now);
+    // See SplitCalls. A flow that has brought the call then leaves its fate to the parts.
+    ReportTo split(const ReportTo& whole, std::size_t parts);
+    using OnOutcome = std::function<void(std::uint64_t job, const envelope::Fate&, base::Instant)>;
+    void on_outcome(OnOutcome callback) { on_outcome_ = std::move(callback); }
     bool absorbs(const Transit& transit, Refusal refusal, std::string_view why,
                  base::Instant now) override;
     // This router drops an envelope with a tag, which it has passed to nobody. Tells its first router.
@@ -92,8 +98,8 @@ public:
         return std::min(
             {is_stopped_ ? base::never : lanes_.next_deadline(),
              is_stopped_ ? base::never : outflows_.next_deadline(),
-             inflows_.receipts().next_deadline(), inflows_.next_review(), reports_.next_deadline(),
-             reports_expire_at_,
+             inflows_.receipts().next_deadline(), inflows_.next_review(),
+             inflows_.lags().next_review(), reports_.next_deadline(), reports_expire_at_,
              own_bounces_.empty() && given_back_.empty() ? base::never : base::Instant{}});
     }
     // True if nothing has become due earlier than the last turn has said.
@@ -117,14 +123,19 @@ public:
     Outflows& outflows() { return outflows_; }
     const Outflows& outflows() const { return outflows_; }
     Inflows& inflows() { return inflows_; }
+    const Inflows& inflows() const { return inflows_; }
 
 private:
     void on_settled(const Outflow& flow, const ReportTo& report_to, const envelope::Fate& fate,
                     const Transit* message, base::Instant now) override;
+    void recall_local(FlowId id, FlowNumber from, base::Instant now) override {
+        inflows_.lags().recall(*inflows_.find(id), from, now);
+    }
     void forget_local(FlowId id) override { inflows_.forget(id); }
     void send_receipt(const Inflow& flow, const envelope::Receipt& receipt, base::Instant now);
     void send_notice(std::string_view source, const envelope::Receipt& receipt, bool is_protected,
                      TerminalId came_from, base::Instant now);
+    void fail_parts_left_behind(const std::vector<StoredLane>& lanes, base::Instant now);
     void send_given_back(base::Instant now);
     void count_losses(const std::vector<FlowReceivers::Loss>& losses, base::Instant now);
 
@@ -135,6 +146,8 @@ private:
     Inflows inflows_{of_.options, of_.connections, of_.table, of_.availability,
                      std::bind_front(&Delivery::send_receipt, this)};
     SenderReports reports_{of_.connections};
+    SplitCalls split_;
+    OnOutcome on_outcome_;
     std::vector<envelope::Receipt> own_bounces_;
     std::map<FlowId, std::pair<std::string, envelope::Receipt>> given_back_;  // with its source
     std::uint64_t order_ = 1;

@@ -51,6 +51,7 @@ void FlowReceivers::on_progress(std::uint64_t client, const envelope::Progress& 
         Inflow& flow = flows_.at(id);
         for (Share& share : flow.shares) {
             if (share.client == client) {
+                share.is_recalled = false;
                 receipts_.record_all(flow, share.take(received[{id, share.part}] + 1U, UINT64_MAX),
                                      {.kind = Fate::Kind::released}, now);
             }
@@ -68,6 +69,7 @@ void FlowReceivers::apply(Inflow& flow, const Connection& client,
     if (share == nullptr) {
         return;
     }
+    const bool was_recalled = std::exchange(share->is_recalled, false);
     for (Fate fate : report.fates) {
         if (fate.has_error()) {
             envelope::ErrorFields error = *fate.error;
@@ -80,9 +82,17 @@ void FlowReceivers::apply(Inflow& flow, const Connection& client,
             fate.kind = std::min(fate.kind, Fate::Kind::failed);
             fate.error = envelope::shared_error(std::move(error));
         }
-        receipts_.record_all(flow, share->take(fate.first, fate.end()), fate, now);
+        const std::uint64_t count =
+            receipts_.record_all(flow, share->take(fate.first, fate.end()), fate, now);
+        if (fate.kind < Fate::Kind::released) {
+            share->has_finished = share->has_finished || count > 0;
+        } else if (was_recalled) {
+            recalled_.push_back({flow.services[share->part], 0, count});
+            review_at_ = now;
+        }
     }
-    receipts_.record_all(flow, share->take_finished(report), {}, now);
+    share->has_finished = receipts_.record_all(flow, share->take_finished(report), {}, now) > 0 ||
+                          share->has_finished;
     flow.used_at = now;
 }
 
@@ -200,7 +210,7 @@ std::vector<FlowReceivers::Loss> FlowReceivers::give_up(std::uint64_t client, ba
 
 std::vector<FlowReceivers::Loss> FlowReceivers::review(base::Instant now) {
     review_at_ = base::never;
-    std::vector<Loss> losses;
+    std::vector<Loss> losses = std::exchange(recalled_, {});
     for (auto next = receivers_.begin(); next != receivers_.end();) {
         const auto& [client, receiver] = *next++;
         if (receiver.away_until <= now) {

@@ -63,6 +63,7 @@ private:
     InflowMap& flows_;
     ReceiptSender& receipts_;
     std::map<std::uint64_t, Receiver> receivers_;  // by client number
+    std::vector<Loss> recalled_;                   // since the last review
     base::Instant review_at_ = base::never;
 };
 

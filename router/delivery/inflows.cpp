@@ -205,6 +205,9 @@ void Inflows::on_probe(Inflow& flow, const envelope::FlowTag& tag, const envelop
                flow.closed == nullptr && tag.number != 0 && end > flow.next && end < UINT32_MAX) {
         flow.next = static_cast<envelope::FlowNumber>(end);
     }
+    if (probe.recall_from != 0) {
+        return lags_.recall(flow, probe.recall_from, now);
+    }
     flow.owes_history = flow.owes_history || probe.wants_history;
     receipts_.owe(flow, now);
 }
@@ -268,6 +271,7 @@ std::uint8_t Inflows::on_delivering(Inflow& flow, Connection& client, const std:
         state.latest_flow = flow.id;
         state.latest_part = part;
     }
+    lags_.on_delivered(now);
     latest_run_ =
         &share->open.emplace_hint(share->open.end(), number, Share::Run{1, ++runs_, wants_answer})
              ->second;
@@ -304,8 +308,10 @@ void Inflows::refuse_rest(envelope::FlowId id, const envelope::ErrorFields& why,
 bool Inflows::take_answered(const Connection& client, const envelope::AnswerLink& link) {
     Inflow* flow = find(link.part.flow);
     const auto gives = [&](Share& share) {
-        return share.client == client.client_number &&
-               !share.take(link.number, link.number + 1U).empty();
+        const bool has_it = share.client == client.client_number &&
+                            !share.take(link.number, link.number + 1U).empty();
+        share.has_finished = share.has_finished || has_it;
+        return has_it;
     };
     return flow != nullptr && std::ranges::any_of(flow->shares, gives);
 }
@@ -334,6 +340,7 @@ void Inflows::restore_from(const Connection& client, const envelope::Progress::F
     flow->services.emplace_back();  // its next message shows the name
     Share& share = receivers_.add_share(*flow, client.client_number, 0);
     share.open[1] = {report.received, ++runs_, false};
+    lags_.on_delivered(now);
     if (report.has_hairpins) {
         envelope::Progress::Flow unfinished = report;
         unfinished.begun = 0;
@@ -402,6 +409,7 @@ void Inflows::restore(std::vector<Inflow> flows, std::uint64_t incarnation, base
             continue;
         }
         receivers_.take_over(flow, now);
+        lags_.on_delivered(now);
         for (Share& share : flow.shares) {
             for (auto& [first, run] : share.open) {
                 run.order = ++runs_;

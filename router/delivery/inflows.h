@@ -17,6 +17,7 @@
 #include "router/connections/connection.h"
 #include "router/connections/options.h"
 #include "router/delivery/flow_receivers.h"
+#include "router/delivery/lag_watch.h"
 #include "router/table/availability.h"
 
 namespace jetway::router {
@@ -31,7 +32,11 @@ public:
           table_(table),
           availability_(availability),
           receipts_(
-              options, flows_, [this](const Inflow& flow) { return receivers_.is_in_doubt(flow); },
+              options, flows_,
+              [this](const Inflow& flow, envelope::Receipt& receipt, base::Instant now) {
+                  receipt.is_in_doubt = receivers_.is_in_doubt(flow);
+                  lags_.describe(flow, receipt, now);
+              },
               std::move(send)) {}
 
     // Returns the flow of an envelope, or nullptr if it may not use that flow or there is no room.
@@ -73,6 +78,8 @@ public:
     base::Instant next_review() const { return std::min(review_at_, receivers_.next_review()); }
 
     FlowReceivers& receivers() { return receivers_; }
+    LagWatch& lags() { return lags_; }
+    const LagWatch& lags() const { return lags_; }
     ReceiptSender& receipts() { return receipts_; }
     const ReceiptSender& receipts() const { return receipts_; }
     Inflow* find(envelope::FlowId id);
@@ -101,6 +108,7 @@ private:
     InflowMap flows_;
     ReceiptSender receipts_;
     FlowReceivers receivers_{options_, flows_, receipts_};
+    LagWatch lags_{connections_, table_, flows_, receipts_};
     Inflow* latest_ = nullptr;
     Share::Run* latest_run_ = nullptr;  // of the latest call of on_delivering()
     std::map<std::string, std::size_t, std::less<>> counts_;  // of flows, by machine

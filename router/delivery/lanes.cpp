@@ -332,25 +332,6 @@ void Lanes::turn(base::Instant now) {
     }
 }
 
-void Lanes::end_patience(std::string_view source, base::Instant now) {
-    for (auto next = stopped_.lower_bound({source, {}});
-         next != stopped_.end() && next->first.first == source;) {
-        Lane& lane = *next++->second;
-        // The next router of a machine that restarts has the service again.
-        if (of_.availability.awaits(envelope::split_address(lane.destination), now)) {
-            continue;
-        }
-        const base::Instant patient_until = lane.patient_until;
-        draining_ = &lane;
-        if (!lane.parked.empty() && try_first(lane, now) == Step::waits && lane.lacks_instance) {
-            lane.patient_until = std::min(patient_until, now);
-            while (!lane.parked.empty() && try_first(lane, now) == Step::done) {
-            }
-        }
-        draining_ = nullptr;
-    }
-}
-
 std::deque<ParkedMessage> Lanes::take_parked(Lane& lane, base::Instant now) {
     std::deque<ParkedMessage> all;
     while (!lane.parked.empty()) {

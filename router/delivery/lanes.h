@@ -52,8 +52,6 @@ public:
     // Takes messages that a flow has released.
     void put_back(Lane& lane, std::vector<ParkedMessage> messages, base::Instant now);
 
-    // A sender closes. It gets the errors of messages that would only wait for a successor.
-    void end_patience(std::string_view source, base::Instant now);
     // For a router that stops: refuses those that are wanted. The others stay for the next router.
     void refuse_if(const std::function<bool(const ParkedMessage&)>& is_wanted, base::Instant now);
     std::deque<ParkedMessage> take_parked(Lane& lane, base::Instant now);

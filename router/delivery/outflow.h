@@ -27,6 +27,8 @@ struct Outflow {
     bool is_closed = false;     // it takes no more messages, and repeats none
     bool is_cut = false;        // it takes no more, but still repeats those that it has
     bool is_in_doubt = false;  // it may still release messages that are older than the waiting ones
+    bool has_lag = false;      // by its last receipt
+    base::Instant recalled_at = base::Instant::min();
     SentMessages sent{};
     FlowNumber received = 0;
     FlowNumber copied_to = 0;  // this router has sent no later message twice

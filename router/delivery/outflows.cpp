@@ -236,9 +236,10 @@ void Outflows::settle(Outflow& flow, const Fate& fate, base::Instant now) {
     if (!fate.has_error()) {
         one.error = envelope::shared_error(
             {.code = is_release ? "no-instance" : "link-lost",
-             .message = is_release
+             .message = !is_release ? "its service has ended, and may have begun it"
+                        : flow.has_messages
                             ? "its instance has ended, and its copy had no room here (limits.held)"
-                            : "its service has ended, and may have begun it",
+                            : "its instance has ended",
              .at = is_release ? of_.options.machine : flow.machine,
              .destination = {},
              .is_not_run = is_release});
@@ -375,6 +376,10 @@ void Outflows::close(Outflow& flow, const envelope::Receipt& receipt, base::Inst
     } else if (flow.had_instance || receipt.is_awaited) {
         lane.patient_until = std::min(lane.patient_until, now + Availability::restart_timeout);
     }
+    if (has_releases &&
+        now < flow.recalled_at + ServiceLags::lifetime) {  // the machine may keep some
+        return;
+    }
     lane.on_closed(flow.machine,
                    has_releases ? envelope::shared_error(
                                       {"no-instance", "its instance has ended", flow.machine, {}})
@@ -423,6 +428,43 @@ void Outflows::on_bounce(Outflow& flow, const envelope::Receipt& bounce, base::I
     }
 }
 
+// Decider knows which instances the policy allows, and prefers those that keep up.
+void Outflows::on_lag(Outflow& flow, const envelope::Receipt& receipt, base::Instant now) {
+    flow.has_lag = receipt.machine_lag != Lag::none;
+    const FlowNumber first = flow.sent.first_with_data();
+    const ParkedMessage oldest =
+        first < flow.sent.next() ? parked_of(flow, flow.sent.at(first)) : ParkedMessage{};
+    std::optional<Transit> message =
+        oldest.owner != nullptr ? std::optional(transit_of(oldest)) : std::nullopt;
+    const Destination to =
+        of_.destinations.resolve(flow.lane->destination, message ? &message->view : nullptr);
+    if (to.service == nullptr) {
+        return;
+    }
+    if (!flow.is_local) {
+        to.service->lags.set(flow.machine, receipt.machine_lag, now);
+    }
+    const bool keeps_order =
+        !to.address.machine.empty() || to.service->policy->kind == services::Policy::Kind::sticky;
+    if (!message || !flow.has_messages || receipt.lag <= (keeps_order ? Lag::behind : Lag::none) ||
+        now < flow.recalled_at + outflow_review_interval) {
+        return;
+    }
+    const Decision other = of_.outlet.choose(*message, nullptr, now);
+    if (!other.leads_on() || !other.machine->is_sound() ||
+        (other.machine->name == flow.machine ? receipt.machine_lag
+                                             : to.service->lags.of(other.machine->name, now)) >=
+            std::min(receipt.lag, Lag::stuck)) {
+        return;
+    }
+#ifdef JETWAY_WITHOUT_RECALL  // a test build with this bug: the simulator must find it
+    return;
+#endif
+    flow.recalled_at = now;
+    flow.is_local ? listener_.recall_local(flow.id, first, now)
+                  : send_probe(flow, 0, {.recall_from = first}, now);
+}
+
 // A router that knows nothing of a flow may never have seen it, or may have forgotten it.
 bool Outflows::is_forgotten(const Outflow& flow, const envelope::Receipt& receipt,
                             base::Instant now) const {
@@ -460,6 +502,9 @@ void Outflows::on_receipt(const envelope::Receipt& receipt, std::string_view mac
                        "the router of " + flow.machine +
                            (receipt.is_unknown ? " has restarted" : " has forgotten it"),
                        now);
+    }
+    if (flow.has_lag || receipt.lag != Lag::none || receipt.machine_lag != Lag::none) {
+        on_lag(flow, receipt, now);
     }
     if (receipt.closed != nullptr) {
         return close(flow, receipt, now);

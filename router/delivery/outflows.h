@@ -4,6 +4,7 @@
 //   a receipt, or its absence, says      then the message
 //   handled, raised, failed, refused     is settled
 //   released                             is bound anew
+//   its instance lags                    is recalled, if a better instance can take it
 //   there is a gap                       is repeated in its flow, with all that follow it
 //   nothing, for a while                 is followed by a probe, which queues behind it
 //   nothing, and the machine is away     waits for that machine, and in the end is in doubt
@@ -63,6 +64,7 @@ public:
         virtual void on_settled(const Outflow& flow, const ReportTo& report_to,
                                 const envelope::Fate& fate, const Transit* message,
                                 base::Instant now) = 0;
+        virtual void recall_local(FlowId id, FlowNumber from, base::Instant now) = 0;
         virtual void forget_local(FlowId id) = 0;  // a flow to this machine has ended
     };
 
@@ -127,6 +129,7 @@ private:
     bool put_back_released(const Outflow& flow, const Release& release, base::Instant now);
     void cut(Outflow& flow, base::Instant now);
     void on_bounce(Outflow& flow, const envelope::Receipt& bounce, base::Instant now);
+    void on_lag(Outflow& flow, const envelope::Receipt& receipt, base::Instant now);
     bool is_forgotten(const Outflow& flow, const envelope::Receipt& receipt,
                       base::Instant now) const;
     void fail(Outflow& flow, std::uint64_t first, std::uint64_t end, std::string why,

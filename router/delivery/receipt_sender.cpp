@@ -19,7 +19,8 @@ void ReceiptSender::record(Inflow& flow, const Fate& fate, base::Instant now) {
     if (flow.news.empty() || !flow.news.back().extend(fate)) {
         flow.news.push_back(fate);
     }
-    owe(flow, fate.is_urgent() ? now : now + delay);
+    // The sender of a single message waits for its fate.
+    owe(flow, fate.is_urgent() || fate.first == 1 ? now : now + delay);
     if (fate.kind >= Fate::Kind::released) {
         close(flow, now);
     }
@@ -73,7 +74,6 @@ void ReceiptSender::send(Inflow& flow, base::Instant now) {
     const std::size_t bytes_max =
         std::min<std::size_t>(receipt_bytes_max, options_.terminal.max_frame / 8);
     const std::optional<std::uint8_t> gap = std::exchange(flow.gap, std::nullopt);
-    const bool has_doubt = is_in_doubt_(flow);
     auto next = fates.begin();
     do {
         envelope::Receipt receipt{.flow = flow.id,
@@ -92,7 +92,9 @@ void ReceiptSender::send(Inflow& flow, base::Instant now) {
             bytes += flow.is_local ? 0 : envelope::packed_size(*next);
             receipt.fates.push_back(std::move(*next));
         }
-        receipt.is_in_doubt = has_doubt || (flow.closed != nullptr && next != fates.end());
+        describe_(flow, receipt, now);
+        receipt.is_in_doubt =
+            receipt.is_in_doubt || (flow.closed != nullptr && next != fates.end());
         send_(flow, receipt, now);
     } while (next != fates.end());
 }

@@ -15,14 +15,15 @@ namespace jetway::router {
 class ReceiptSender {
 public:
     using Send = std::function<void(const Inflow&, const envelope::Receipt&, base::Instant)>;
-    using IsInDoubt = std::function<bool(const Inflow&)>;
+    // Adds the state of the flow's programs to a receipt.
+    using Describe = std::function<void(const Inflow&, envelope::Receipt&, base::Instant)>;
     static constexpr base::Duration delay = std::chrono::milliseconds(20);  // of news that can wait
 
     // The references must outlive this object.
-    ReceiptSender(const Options& options, InflowMap& flows, IsInDoubt is_in_doubt, Send send)
+    ReceiptSender(const Options& options, InflowMap& flows, Describe describe, Send send)
         : options_(options),
           flows_(flows),
-          is_in_doubt_(std::move(is_in_doubt)),
+          describe_(std::move(describe)),
           send_(std::move(send)) {}
 
     void owe(Inflow& flow, base::Instant at) {
@@ -38,7 +39,8 @@ public:
             flow.news.back().end() == number) {
             ++flow.news.back().count;
         } else {
-            record(flow, {.first = number}, now);
+            flow.news.push_back({.first = number});
+            owe(flow, now + delay);
         }
     }
     // Returns how many messages the ranges have.
@@ -57,7 +59,7 @@ private:
 
     const Options& options_;
     InflowMap& flows_;
-    IsInDoubt is_in_doubt_;
+    Describe describe_;
     Send send_;
     std::vector<envelope::FlowId> owing_;
     base::Instant send_at_ = base::never;

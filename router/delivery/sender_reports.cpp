@@ -18,6 +18,7 @@ bool SenderReports::on_connected(const Connection& client) {
     known.until = base::never;
     known.written = known.confirmed = 0;
     known.reads = is_known;
+    known.has_outcomes = client.forwarding.flows.has_outcomes;
     if (!known.reports.empty()) {
         with_news_.insert(client.client_number);
         write_at_ = {};
@@ -56,7 +57,8 @@ void SenderReports::on_confirmed(std::uint64_t client, std::uint64_t reports_rea
 
 void SenderReports::add(std::uint64_t client, const envelope::Fate& fate, base::Instant now) {
     const auto found = clients_.find(client);
-    if (found == clients_.end()) {
+    if (found == clients_.end() ||
+        (fate.kind == envelope::Fate::Kind::queued && !found->second.has_outcomes)) {
         return;
     }
     std::vector<envelope::Fate>& news = found->second.news;
@@ -67,7 +69,9 @@ void SenderReports::add(std::uint64_t client, const envelope::Fate& fate, base::
     if (news.empty() || !news.back().extend(fate)) {
         news.push_back(fate);
     }
-    write_at_ = std::min(write_at_, fate.is_urgent() ? now : now + handled_report_delay);
+    const bool is_first = found->second.written + found->second.confirmed == 0;
+    write_at_ =
+        std::min(write_at_, fate.is_urgent() || is_first ? now : now + handled_report_delay);
 }
 
 // A TCP port can be forwarded to the Unix socket. Only a cut frame then shows that more is on its way.

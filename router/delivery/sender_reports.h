@@ -51,6 +51,7 @@ private:
         std::size_t bytes = 0;            // of those
         std::size_t written = 0;          // how many of those this connection has got
         std::uint64_t confirmed = 0;      // on this connection
+        bool has_outcomes = false;        // see envelope::Hello
         bool reads = false;               // so it may get reports at once
     };
 

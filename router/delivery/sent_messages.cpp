@@ -42,8 +42,13 @@ void SentMessages::add(const KeptMessage& message, base::ByteView head, base::By
 
 void SentMessages::add_shared(const KeptMessage& message, std::shared_ptr<base::Bytes> owner,
                               std::size_t body_size) {
+    constexpr std::size_t bare_records_max = 256;
     tail_ = nullptr;
-    add_record(open_block(std::move(owner)), message, body_size);
+    auto last = blocks_.rbegin();
+    const bool joins = owner == nullptr && last != blocks_.rend() && last->second.data == nullptr &&
+                       last->first + last->second.records.size() == next_ &&
+                       last->second.records.size() < bare_records_max;
+    add_record(joins ? last->second : open_block(std::move(owner)), message, body_size);
 }
 
 SentMessages::Blocks::iterator SentMessages::block_from(std::uint64_t number) {

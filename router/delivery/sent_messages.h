@@ -56,6 +56,11 @@ public:
 
     // The first unsettled message that isn't before `number`, or next().
     FlowNumber first_from(FlowNumber number) const;
+    // The first unsettled message from which on none has lost its data, or next().
+    FlowNumber first_with_data() const {
+        const auto block = blocks_.lower_bound(has_data_from_);
+        return block != blocks_.end() ? first_from(block->first) : next_;
+    }
     // The message must be unsettled.
     Copy at(FlowNumber number) const;
 

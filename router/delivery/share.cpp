@@ -30,6 +30,18 @@ void Share::cut(std::uint64_t first, std::uint64_t end, bool spares_hairpins,
     }
 }
 
+Share::Range Share::unbegun() const {
+    auto one = open.upper_bound(begun);
+    if (one != open.begin() && std::prev(one)->first + std::prev(one)->second.count > begun + 1U) {
+        --one;
+    }
+    if (one == open.end()) {
+        return {};
+    }
+    const std::uint64_t first = std::max<std::uint64_t>(one->first, begun + 1U);
+    return {first, std::uint64_t{open.rbegin()->first} + open.rbegin()->second.count - first};
+}
+
 std::vector<Share::Range> Share::take(std::uint64_t first, std::uint64_t end) {
     std::vector<Range> taken;
     cut(first, end, false, taken);

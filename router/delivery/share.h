@@ -27,6 +27,14 @@ struct Share {
     std::map<envelope::FlowNumber, Run> open{};
     envelope::FlowNumber begun = 0;
 
+    // These are for LagWatch, and aren't handed over.
+    std::uint64_t reviewed_end = 0;
+    bool has_finished = false;  // a message, since the last review
+    bool is_recalled = false;   // and the program has not reported since
+
+    // From the first open message that has not begun to the last one. Other shares can have some of those.
+    Range unbegun() const;
+
     // Each removes some open messages, and returns them.
     std::vector<Range> take(std::uint64_t first, std::uint64_t end);
     std::vector<Range> take_finished(const envelope::Progress::Flow& report);

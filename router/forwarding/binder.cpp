@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 
+#include "envelope/packer.h"
 #include "router/calls/envelope_spans.h"
 #include "router/table/queries.h"
 #include "router/transit/listeners.h"
@@ -24,7 +25,7 @@ void Binder::receive(Connection& from, Transit& transit, const envelope::Frame& 
     }
     std::shared_ptr<base::Bytes> unlinked;
     if (from.forwarding.flows.is_on && !transit.view.in_reply_to.empty()) {
-        take_answer_link(from, transit, unlinked);
+        take_answer_link(from, transit, unlinked, now);
     }
     if (!pass(transit, of_.addresses.check_source(from, transit), now) ||
         (from.rules != nullptr &&
@@ -55,8 +56,7 @@ void Binder::receive(Connection& from, Transit& transit, const envelope::Frame& 
                    sampled, now);
     }
     mark(transit, sort_of(transit.view, report_to.is_set()));
-    if (report_to.is_set() &&
-        (transit.job.role != JobRole::none || transit.view.destination.ends_with('*'))) {
+    if (report_to.is_set() && transit.job.role != JobRole::none) {
         of_.delivery.settle(std::exchange(report_to, {}), {}, now);
     }
     if (transit.job.role == JobRole::none || !of_.calls.farm().take_answer(transit, now)) {
@@ -104,10 +104,19 @@ void Binder::replace_answer(Connection& from, const Transit& answer, base::Insta
 
 // The receiver doesn't see the link, because it names a flow of the hairpin's sender.
 void Binder::take_answer_link(const Connection& from, Transit& answer,
-                              std::shared_ptr<base::Bytes>& body) {
+                              std::shared_ptr<base::Bytes>& body, base::Instant now) {
     if (const std::optional<envelope::AnswerLink> link = envelope::find_answer_link(answer.body)) {
         if (of_.delivery.inflows().take_answered(from, *link)) {
             answer.delivery.report_to = {link->part.flow, link->number, ReportTo::Kind::hairpin};
+        }
+        if (!answer.view.error.empty() && answer.delivery.report_to.is_set()) {  // it was too large
+            of_.delivery.settle(
+                {std::exchange(answer.delivery.report_to, {}).party, link->number,
+                 ReportTo::Kind::flow},
+                {.kind = envelope::Fate::Kind::raised,
+                 .error = envelope::shared_error(
+                     {"failed", "its answer can't be sent", of_.options.machine, {}})},
+                now);
         }
         body = std::make_shared<base::Bytes>(
             envelope::without_answer_link(answer.body, answer.view, *link));
@@ -133,10 +142,11 @@ Transit Binder::own_transit(envelope::EnvelopeFields fields, std::shared_ptr<bas
 }
 
 void Binder::originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now,
-                       bool is_protected) {
+                       bool is_protected, const ReportTo& report_to) {
     std::shared_ptr<base::Bytes> body;
     Transit transit = own_transit(fields, body, now);
     transit.flags = flags;
+    transit.delivery.report_to = report_to;
     // The other machine may have a higher hop limit.
     const bool must_get_back =
         fields.error != nullptr && (fields.error->code == envelope::notice::pool_too_far ||
@@ -240,10 +250,48 @@ void Binder::carry_out(Transit& transit, const Destination& to, const Decision& 
     }
 }
 
+// Only the caller knows in the end who has not answered.
+void Binder::tell_whom_asked(const Transit& request, const Destination& to,
+                             const std::vector<std::string_view>& machines,
+                             const std::vector<std::string_view>& absent, base::Instant now) {
+    const std::vector<std::string_view> asked = once_for_each_answer(to, machines, of_.table());
+    base::Bytes body;
+    envelope::Packer packer(body);
+    packer.array(3).raw(request.view.id).array(static_cast<std::uint32_t>(asked.size()));
+    for (const std::string_view name : asked) {
+        packer.text(name);
+    }
+    packer.array(static_cast<std::uint32_t>(absent.size()));
+    for (const std::string_view name : absent) {
+        packer.array(2).text(name).text(why_missed({name}, of_.availability, now));
+    }
+    Connection& caller = *of_.connections.find(request.from);
+    caller.terminal.send_control(envelope::Kind::asked, body, now);
+    of_.connections.list_for_write(caller);
+}
+
 // `service@*`: every machine that has the service gets a copy.
 void Binder::copy_to_all(Transit& transit, const Destination& to, base::Instant now) {
     const std::vector<std::string_view> machines =
         listening_machines(to, of_.table(), of_.availability, now);
+    const std::vector<std::string_view> absent = absent_listeners(to, machines, of_.availability);
+    const Connection* caller = of_.connections.find(transit.from);
+    if (transit.view.timeout_at != 0) {
+        if (caller != nullptr && caller->forwarding.flows.has_outcomes &&
+            !transit.view.id.empty()) {
+            tell_whom_asked(transit, to, machines, absent, now);
+        }
+    } else if (!transit.dry()) {
+        transit.delivery.report_to = of_.delivery.split(transit.delivery.report_to,
+                                                        machines.size() + (absent.empty() ? 0 : 1));
+        if (!absent.empty()) {
+            ++of_.counters.originated;
+            Transit missed = transit;
+            missed.pin = absent.front();
+            of_.refuser.refuse(missed, Refusal::no_route, why_missed(absent, of_.availability, now),
+                               now, base::cause::unreachable);
+        }
+    }
     of_.counters.originated += machines.size() - 1;
     if (!transit.span.empty()) {
         end_span(of_.calls.tracer(), transit, "broadcast", {}, now);

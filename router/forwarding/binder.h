@@ -18,7 +18,11 @@ public:
     // Sends an envelope that this router made. An empty `source` becomes `router@` this machine.
     // `flags` are those of a trace.
     void originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now,
-                   bool is_protected) override;
+                   bool is_protected) override {
+        originate(fields, flags, now, is_protected, {});
+    }
+    void originate(envelope::EnvelopeFields fields, std::uint8_t flags, base::Instant now,
+                   bool is_protected, const ReportTo& report_to);
     void bind(Transit& transit, base::Instant now);
     void carry_out(Transit& transit, const Destination& to, const Decision& decision,
                    base::Instant now);
@@ -35,13 +39,16 @@ private:
     void replace_answer(Connection& from, const Transit& answer, base::Instant now);
     bool repair_or_refuse(Transit& transit, base::Instant now);
     void take_answer_link(const Connection& from, Transit& answer,
-                          std::shared_ptr<base::Bytes>& body);
+                          std::shared_ptr<base::Bytes>& body, base::Instant now);
     Transit own_transit(envelope::EnvelopeFields fields, std::shared_ptr<base::Bytes>& body,
                         base::Instant now);
     void mark(Transit& transit, Sort sort);
     bool wait_behind_messages(Transit& transit, const Decision& decision, base::Instant now);
     Decision decide_at_first(const Destination& to, std::string_view text,
                              const envelope::EnvelopeView* envelope, base::Instant now) const;
+    void tell_whom_asked(const Transit& request, const Destination& to,
+                         const std::vector<std::string_view>& machines,
+                         const std::vector<std::string_view>& absent, base::Instant now);
     void copy_to_all(Transit& transit, const Destination& to, base::Instant now);
     void send_copy(Transit& copy, const Destination& to, base::Instant now);
     bool awaits_instance(Transit& call, const Destination& to, const Release& release,

@@ -74,6 +74,9 @@ bool Clearance::offer_to_farm(Transit& transit, const Destination& to, const Dec
     const bool is_taken = of_.calls.farm().take_request(transit, to, decision, now);
     transit.delivery = mark;
     transit.sort = sort;
+    if (is_taken && mark.report_to.kind == ReportTo::Kind::sender) {
+        of_.delivery.settle(mark.report_to, {.kind = envelope::Fate::Kind::queued}, now);
+    }
     return is_taken;
 }
 

@@ -62,9 +62,12 @@ void Deliverer::from_flow(Transit& transit, const envelope::TaggedBody& tagged, 
         }
     }
     transit.sort = sort_of(transit.view, false);
-    if (transit.sort == Sort::event) {  // it may wait here, and each copy has an error of its own
-        transit.delivery.report_to = {};
-        inflows.on_passing(*flow, now);
+    if (transit.sort == Sort::event) {  // it may wait here, and goes to no other machine
+        const bool is_followed = transit.view.timeout_at == 0;
+        transit.delivery.report_to = is_followed ? of_.delivery.split(arrival, 1) : ReportTo{};
+        if (!is_followed) {
+            inflows.on_passing(*flow, now);
+        }
     }
     deliver_here(transit, now);
     if (flow->is_deciding) {  // the farm or this router itself has taken it
@@ -159,24 +162,28 @@ void Deliverer::copy_to_instances(Transit& transit, const Destination& to, const
         end_span(of_.calls.tracer(), transit, "deliver", {}, now);
     }
     of_.counters.originated += absent.size() - (has_instance ? 0 : 1);
-    for (const auto& [client, until] : absent) {
+    const auto make_copy = [&] {
         Transit copy = transit;
+        copy.delivery.report_to = of_.delivery.split(transit.delivery.report_to, 2);
+        return copy;
+    };
+    for (const auto& [client, until] : absent) {
+        Transit copy = make_copy();
         copy.listener = client;
         copy.expires = until;
         of_.waits.wait_for_route(copy, now);
     }
-    if (!has_instance) {
-        return;
-    }
-    for (const TerminalId terminal : to.service->here) {
+    for (const TerminalId terminal :
+         has_instance ? to.service->here : std::span<const TerminalId>()) {
         const Connection* instance = of_.connections.find(terminal);
         if (instance == nullptr || !instance->terminal.up()) {
             continue;
         }
         of_.counters.originated += terminal == decision.terminal ? 0 : 1;
-        Transit copy = transit;
+        Transit copy = make_copy();
         carry_out(copy, to, delivery_to(terminal), now);
     }
+    of_.delivery.settle(transit.delivery.report_to, {}, now);
 }
 
 void Deliverer::copy_to_returning(Transit& copy, base::Instant now) {
@@ -230,7 +237,7 @@ bool Deliverer::drop_for_stalled(const Transit& transit, Connection& to,
         const bool is_followed =
             service != nullptr && Delivery::follows_handler(transit.view, *service);
         const bool needs_local_flow =
-            transit.sort == Sort::message ||
+            transit.sort == Sort::message || transit.delivery.report_to.stays_with_instance() ||
             (transit.sort == Sort::request && is_followed && service->policy->reruns > 0);
         if (has_backlog && needs_local_flow && !has_arrived_in_flow && to.forwarding.flows.is_on) {
             local = of_.delivery.outflows().open(transit, of_.table().self(), now);
@@ -284,7 +291,11 @@ std::uint8_t Deliverer::note_in_flow(Transit& transit, Outflow* local, Connectio
             of_.delivery.inflows().find(std::exchange(transit.delivery.report_to, {}).party);
         return of_.delivery.on_arrived(*flow, transit.view, to, service, now);
     }
-    of_.delivery.outflows().keep(*local, kept_of(transit, now), {}, transit.body, now);
+    if (transit.delivery.report_to.stays_with_instance()) {
+        of_.delivery.outflows().keep_shared(*local, kept_of(transit, now), nullptr, 0, now);
+    } else {
+        of_.delivery.outflows().keep(*local, kept_of(transit, now), {}, transit.body, now);
+    }
     if (transit.sort == Sort::request) {
         of_.calls.log().on_sent(transit.view, transit.view.source, true);
     }

@@ -54,10 +54,19 @@ std::optional<OwnServices::NotTaken> OwnServices::take_for_http(Transit& transit
             to.address.machine.empty()
                 ? to.service->name
                 : envelope::make_address(to.service->name, to.address.machine);
+        ReportTo& report_to = transit.delivery.report_to;
+        if (report_to.kind == ReportTo::Kind::flow && transit.view.timeout_at != 0) {
+            of_.delivery.settle(std::exchange(report_to, {}), {},
+                                now);  // its answer tells the caller
+        } else if (of_.calls.farm().owns(transit.job)) {
+            report_to = {};
+        }
+        report_to = of_.delivery.split(report_to, 1);
         if (std::optional<NotTaken> refused =
                 on_http_(transit, service, from != nullptr ? from->owner : std::string_view())) {
             return refused;
         }
+        report_to = {};
     }
     if (!transit.span.empty()) {
         of_.calls.end_span_at_answer(transit, to.service, now);

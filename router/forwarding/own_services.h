@@ -23,7 +23,7 @@ public:
     using OnRequest = std::function<std::optional<NotTaken>(const envelope::EnvelopeView& request,
                                                             const Transit&)>;
     // Makes an HTTP request from an envelope, and answers it later. `service` is the one to ask,
-    // which may have an @machine. `owner` has sent the envelope.
+    // which may have an @machine. `owner` has sent the envelope. Its `report_to` must be settled.
     using OnHttp = std::function<std::optional<NotTaken>(
         const Transit& transit, const std::string& service, std::string_view owner)>;
 

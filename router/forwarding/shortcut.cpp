@@ -500,7 +500,8 @@ inline bool Shortcut::from_view(Connection& from, const envelope::Frame& frame,
                                 const envelope::EnvelopeView& view, base::Instant now) {
     const Destinations::Slot* to = of_.destinations.remembered(view.destination);
     const bool is_answer = !view.in_reply_to.empty();
-    if (to == nullptr || (is_answer && of_.calls.farm().is_busy())) {
+    if (to == nullptr || (is_answer && of_.calls.farm().is_busy()) ||
+        (to->service != nullptr && to->service->lags.any(now))) {
         return false;
     }
     const bool is_from_router = from.terminal.is_router();

@@ -265,12 +265,13 @@ bool JobAttempts::on_lost(const PoolJob& job, const envelope::ErrorFields& error
     return job.attempt != 0 || job.is_unclaimed;
 }
 
-void JobAttempts::on_ended(JobId id, std::string_view failure, base::Instant now) {
+void JobAttempts::on_ended(JobId id, std::string_view failure, std::string_view receiver,
+                           base::Instant now) {
     using enum JobNote::Verb;
     JobAttempt* attempt = find(id);
     if (attempt != nullptr && failure.empty()) {  // the receiver's router tells the owner
         attempt->state = delivered;
-        attempt->text.clear();
+        attempt->text = receiver;
     } else if (attempt != nullptr && attempt->state == finished) {
         set_state(*attempt, undeliverable, failure, now);
     } else if (!failure.empty()) {  // a search must not take a refused answer for a delivered one

@@ -72,7 +72,8 @@ public:
     // Returns false if the job has no owner. `error` goes to the receiver if the owner is gone.
     bool on_lost(const PoolJob& job, const envelope::ErrorFields& error, base::Instant now);
     // The attempt's answer has been delivered or given up, or its time is long over.
-    void on_ended(JobId attempt, std::string_view failure, base::Instant now);
+    void on_ended(JobId attempt, std::string_view failure, std::string_view receiver,
+                  base::Instant now);
 
     void on_note(const JobPeer& from, const JobNote& note, base::Instant now);
     void review(bool is_beat, base::Instant now);

@@ -22,7 +22,7 @@ JobKeeper::JobKeeper(JobPeers peers, const ConnectionTable& connections, PoolJob
                      Counters& counters, JobAttempts::Cancel cancel, base::Instant now)
     : peers_(std::move(peers)),
       answers_(peers_, gate_, counters, std::bind_front(&JobAttempts::on_ended, &attempts_)),
-      owned_(peers_, answers_, connections, gate_.concluded()),
+      owned_(peers_, answers_, connections, gate_.concluded(), gate_.fates()),
       attempts_(peers_, answers_, running, std::move(cancel), now) {}
 
 bool JobKeeper::on_tagged(Transit& transit, std::shared_ptr<base::Bytes>& body, base::Instant now) {
@@ -64,7 +64,9 @@ void JobKeeper::on_note(const JobPeer& from, const JobNote& note, base::Instant 
     using enum JobNote::Verb;
     has_heard_ = true;
     const KeptAnswer* answer = note.verb == absent ? answers_.find(note.id) : nullptr;
-    if (note.verb <= disown) {
+    if (note.verb == inquire) {
+        gate_.fates().on_inquiry(note.id, from, now);
+    } else if (note.verb <= disown) {
         if (!attempts_.all().contains(note.id) && note.text != JobNote::answer_query) {
             announced_.push_back({from.machine, note.id, note.text,
                                   note.verb == query || note.verb == cancel, note.grant});
@@ -200,7 +202,7 @@ bool JobKeeper::take_error(const Transit& transit, std::string_view to,
         return false;
     }
     if (to.empty()) {
-        attempts_.on_ended(transit.job.id, {}, now);
+        attempts_.on_ended(transit.job.id, {}, {}, now);
         return false;
     }
     if (to != transit.view.answer_to()) {  // its sender hears that it is forbidden
@@ -221,6 +223,9 @@ void JobKeeper::review(base::Instant now) {
     loss_at_ = owned_.review(is_beat, now);
     attempts_.review(is_beat, now);
     answers_.review(now);
+    if (is_beat) {
+        gate_.fates().review(now);
+    }
 }
 
 bool JobKeeper::turn(base::Instant now) {
@@ -264,8 +269,8 @@ void JobKeeper::stop(base::Instant now) {
 
 KeptJobs JobKeeper::store() {
     answers_.stop();
-    return {peers_.incarnations(), owned_.store(), attempts_.store(), answers_.store(),
-            gate_.concluded().all()};
+    return {peers_.incarnations(), owned_.store(),          attempts_.store(),
+            answers_.store(),      gate_.concluded().all(), gate_.fates().store()};
 }
 
 void JobKeeper::restore(KeptJobs kept, base::Duration shift, base::Instant now) {
@@ -280,6 +285,7 @@ void JobKeeper::restore(KeptJobs kept, base::Duration shift, base::Instant now) 
             answers_.put(std::move(answer));
         }
     }
+    gate_.fates().restore(std::move(kept.fates), now);
     for (const JobId id : kept.concluded) {
         gate_.concluded().add(id);
     }

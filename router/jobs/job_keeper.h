@@ -34,6 +34,7 @@ struct KeptJobs {
     JobAttempts::Stored attempts{};
     std::vector<KeptAnswer> answers{};
     std::vector<JobId> concluded{};
+    OutcomeFates::Stored fates{};
 };
 
 class JobKeeper {
@@ -106,7 +107,7 @@ public:
 private:
     bool is_empty() const {
         return owned_.attempts().empty() && attempts_.all().empty() && answers_.empty() &&
-               gate_.size() == 0;
+               gate_.size() == 0 && !gate_.fates().awaits_any();
     }
     void on_note(const JobPeer& from, const JobNote& note, base::Instant now);
     void review(base::Instant now);

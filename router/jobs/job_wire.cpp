@@ -230,7 +230,7 @@ std::vector<JobNote> read_notes(base::ByteView data) {
                                newer...);
         };
         if ((read(note.grant) || read()) &&
-            verb <= static_cast<std::uint64_t>(JobNote::Verb::parked)) {
+            verb <= static_cast<std::uint64_t>(JobNote::Verb::inquire)) {
             note.verb = static_cast<JobNote::Verb>(verb);
             note.searched = unpack_searched(searched);
             if (std::uint64_t ms = 0; envelope::Cursor(searched).read_unsigned(ms)) {

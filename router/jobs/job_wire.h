@@ -90,6 +90,8 @@ struct JobNote {
         carried = 18,
         // From the receiver's router, while an answer waits there for a handler.
         parked = 19,
+        // From the owner to the receiver's router, which replies with `concluded`.
+        inquire = 20,
     };
 
     Verb verb = Verb::query;

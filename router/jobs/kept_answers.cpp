@@ -279,8 +279,9 @@ void KeptAnswers::on_note(const JobPeer& from, const JobNote& note, base::Instan
         on_bounced(note.id, now);
 
     } else if (note.verb != JobNote::Verb::refused) {
+        const std::string receiver = answer.machine;
         drop(note.id, now);
-        on_ended_(note.id, note.text, now);
+        on_ended_(note.id, note.text, receiver, now);
     } else if (from.machine != answer.machine) {
         on_bounced(note.id, now);
     } else {
@@ -309,7 +310,7 @@ void KeptAnswers::give_up(KeptAnswer& answer, base::Instant now) {
     peers_.outlet().refuse_job(transit, is_listed ? Refusal::no_instance : Refusal::no_route, why,
                                now);
     drop(id, now);
-    on_ended_(id, why, now);
+    on_ended_(id, why, {}, now);
 }
 
 // A receiver that is drained or has ended will probably be back. A misspelt one will not.

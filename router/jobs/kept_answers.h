@@ -57,7 +57,8 @@ struct KeptAnswer {  // NOLINT(clang-analyzer-optin.performance.Padding): groupe
 class KeptAnswers {
 public:
     // An answer has been delivered, or given up for a reason.
-    using OnEnded = std::function<void(JobId answer, std::string_view failure, base::Instant now)>;
+    using OnEnded = std::function<void(JobId answer, std::string_view failure,
+                                       std::string_view receiver, base::Instant now)>;
 
     // All of these must outlive this object.
     KeptAnswers(JobPeers& peers, OutcomeGate& gate, Counters& counters, OnEnded on_ended)

@@ -47,13 +47,20 @@ bool OutcomeGate::pass(Transit& outcome, const OutcomeTag& tag, TerminalId termi
         peers_.outlet().drop_job(outcome, Refusal::link_lost, now);
     } else {
         outcome.job.role = JobRole::outcome;
-        if (!peers_.outlet().deliver_answer(outcome, terminal, std::cref(can_take), now)) {
+        fates_.follow(tag.job, outcome);
+        const bool is_offered =
+            peers_.outlet().deliver_answer(outcome, terminal, std::cref(can_take), now);
+        outcome.delivery.report_to = {};
+        if (!is_offered || reply_.verb != JobNote::Verb::received) {
+            fates_.withdraw(tag.job);
+        }
+        if (!is_offered) {
             return false;
         }
     }
     if (reply_.verb == JobNote::Verb::received && tag.job != 0) {
         concluded_.add(tag.job);
-        peers_.post({tag.owner, sender.is_protected}, {JobNote::Verb::concluded, tag.job}, now);
+        fates_.conclude(tag.job, {tag.owner, sender.is_protected}, now);
     }
     peers_.post(sender, reply_, now);
     return true;

@@ -7,7 +7,7 @@
 
 #include "router/jobs/handler_slots.h"
 #include "router/jobs/job_peers.h"
-#include "router/jobs/recent_ids.h"
+#include "router/jobs/outcome_fates.h"
 
 namespace jetway::router {
 
@@ -31,6 +31,8 @@ public:
     std::size_t size() const { return parked_ids_.size(); }
 
     RecentIds& concluded() { return concluded_; }
+    OutcomeFates& fates() { return fates_; }
+    const OutcomeFates& fates() const { return fates_; }
 
 private:
     struct Parked {
@@ -50,6 +52,7 @@ private:
 
     JobPeers& peers_;
     RecentIds concluded_;
+    OutcomeFates fates_{peers_, concluded_};
     HandlerSlots slots_{peers_};
     std::map<std::string, Line, std::less<>> lines_;  // by receiver
     std::set<JobId> parked_ids_;

@@ -204,7 +204,9 @@ void OwnedJobs::on_note(const JobPeer& from, const JobNote& note, base::Instant 
     if (note.verb == concluded) {
         const auto job = jobs_.find(note.id);
         if (job != jobs_.end() && may_have_outcome(from, job->second.request, peers_.options())) {
-            end(note.id, now);
+            end_at(note.id, from.machine, note.text, now);
+        } else {
+            fates_.on_concluded(from, note, now);
         }
         return;
     }
@@ -241,7 +243,7 @@ void OwnedJobs::on_note(const JobPeer& from, const JobNote& note, base::Instant 
         post(attempt, forget, now);
         attempts_.erase(found);
         if (has_outcome) {
-            end(job, now);
+            end_at(job, note.text, OutcomeFates::pending, now);
         }
     }
 }
@@ -295,7 +297,7 @@ void OwnedJobs::on_report(SentAttempt& attempt, OwnedJob& job, const JobNote& no
         peers_.post({attempt.machine, job.request.is_protected}, {release, note.id, 0, note.text},
                     now);
     } else if (note.verb == delivered) {
-        end(id, now);
+        end_at(id, note.text, OutcomeFates::pending, now);
     } else if (note.verb == undeliverable) {
         fail(id, Refusal::link_lost, "the job has run, but its answer was refused: " + note.text,
              now);
@@ -416,11 +418,27 @@ void OwnedJobs::fail(JobId id, Refusal refusal, std::string why, base::Instant n
     answers_.keep_error(outcome_of(id, job), job.request.answer_to, job.request.id, error, now);
 }
 
-// The error is the job's one outcome, so only a flush of its sender hears of it, too.
+// A worker's router of 0.6.0 names no receiver.
+void OwnedJobs::end_at(JobId id, const std::string& receiver, std::string_view text,
+                       base::Instant now) {
+    if (const auto found = jobs_.find(id);
+        found != jobs_.end() && envelope::valid_name(receiver) &&
+        (found->second.request.is_hairpin() || text != OutcomeFates::pending)) {
+        const JobRequest& request = found->second.request;
+        fates_.await(id,
+                     {std::exchange(found->second.report_to, {}),
+                      {receiver, request.is_protected},
+                      request.service,
+                      request.is_hairpin()},
+                     text, now);
+    }
+    end(id, now);
+}
+
 void OwnedJobs::end_with(JobId id, const envelope::ErrorFields& error, base::Instant now) {
-    peers_.outlet().settle(
-        std::exchange(jobs_.at(id).report_to, {}),
-        {.kind = envelope::Fate::Kind::raised, .error = envelope::shared_error(error)}, now);
+    OwnedJob& job = jobs_.at(id);
+    peers_.outlet().settle(std::exchange(job.report_to, {}),
+                           OutcomeFates::failure(job.request.is_hairpin(), error), now);
     end(id, now);
 }
 

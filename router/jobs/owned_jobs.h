@@ -81,11 +81,12 @@ public:
     // All of these must outlive this object.
     // `lost_requests` gets the hash of each request that has lost an attempt.
     OwnedJobs(JobPeers& peers, KeptAnswers& answers, const ConnectionTable& connections,
-              RecentIds& lost_requests)
+              RecentIds& lost_requests, OutcomeFates& fates)
         : peers_(peers),
           answers_(answers),
           connections_(connections),
-          lost_requests_(lost_requests) {}
+          lost_requests_(lost_requests),
+          fates_(fates) {}
 
     // False while no further job shall leave its queue.
     bool has_room(const ServiceEntry* pool) const;
@@ -155,6 +156,8 @@ private:
     bool seems_offline(const SentAttempt& attempt, const OwnedJob& job) const;
     void fail(JobId id, Refusal refusal, std::string why, base::Instant now,
               const std::string& at = {});
+    // The outcome has reached that machine. `text` is as in OutcomeFates.
+    void end_at(JobId id, const std::string& receiver, std::string_view text, base::Instant now);
     void end_with(JobId id, const envelope::ErrorFields& error, base::Instant now);
     void count_loss(const OwnedJob& job, bool runs_again, const std::string& why);
     KeptAnswer outcome_of(JobId id, const OwnedJob& job) const;
@@ -163,6 +166,7 @@ private:
     KeptAnswers& answers_;
     const ConnectionTable& connections_;
     RecentIds& lost_requests_;
+    OutcomeFates& fates_;
     std::map<JobId, OwnedJob> jobs_;
     std::map<JobId, SentAttempt> attempts_;
     std::set<std::pair<std::uint64_t, JobId>> by_request_;  // the hash of each job's key

@@ -207,7 +207,7 @@ void Farm::fail_job(const PoolJob& job, std::string_view why, base::Instant now)
 }
 
 void Farm::expire_job(const PoolJob& job, base::Instant now) {
-    jobs().attempts().on_ended(job.attempt, {}, now);
+    jobs().attempts().on_ended(job.attempt, {}, {}, now);
     if (job.has_session) {
         of_.outlet.ask_for_work(job.worker, now);
     }

@@ -49,6 +49,14 @@ void RefusalLog::note(Refusal code, std::string_view destination, std::string_vi
     }
 }
 
+void RefusalLog::note(const envelope::ErrorFields& error, std::string_view source,
+                      std::string_view terminal, base::Instant now) {
+    const Refusal code = refusal_of(error.code);
+    const std::string own_code = refusal_code(code) != error.code ? error.code + ": " : "";
+    note(code, error.destination, source, terminal,
+         {own_code + error.message + " (at " + error.at + ")", error.cause}, now);
+}
+
 std::vector<const RefusalLog::Row*> RefusalLog::rows() const {
     std::vector<const Row*> rows;
     rows.reserve(rows_.size());

@@ -15,6 +15,7 @@
 #include "base/cause.h"
 #include "base/report.h"
 #include "base/time.h"
+#include "envelope/envelope.h"
 #include "router/connections/counters.h"
 
 namespace jetway::router {
@@ -43,6 +44,9 @@ public:
     void note(Refusal code, std::string_view destination, std::string_view source,
               std::string_view terminal, const base::Reason& why, base::Instant now,
               std::uint64_t count = 1);
+    // The same for an error that nobody is left to receive.
+    void note(const envelope::ErrorFields& error, std::string_view source,
+              std::string_view terminal, base::Instant now);
 
     // All rows, the latest first.
     std::vector<const Row*> rows() const;

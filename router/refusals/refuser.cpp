@@ -21,15 +21,6 @@ bool says_not_arrived(std::string_view code) {
                               code, refusal_code) != 0;
 }
 
-bool ignores_reply_to(Refusal refusal) {
-    return refusal == Refusal::bad_envelope || refusal == Refusal::forbidden_source ||
-           refusal == Refusal::forbidden;
-}
-
-bool goes_to_sender(const envelope::EnvelopeView& view, Refusal refusal) {
-    return ignores_reply_to(refusal) || Refuser::receiver_of_errors(view) == view.source;
-}
-
 bool takes_errors(std::string_view text) {
     const envelope::Address address = envelope::split_address(text);
     return !text.empty() && !address.everywhere() && address.service != "router" &&
@@ -70,6 +61,14 @@ std::string_view Refuser::error_address(const Transit& transit, Refusal refusal,
         return {};
     }
     return to;
+}
+
+std::string Refuser::address_of_copy(std::string_view destination, std::string_view machine) {
+    const envelope::Address to =
+        envelope::split_address(base::utf8_prefix(destination, envelope::max_address));
+    return to.everywhere() && envelope::valid_name(machine)
+               ? envelope::make_address(to.service, machine)
+               : std::string(base::utf8_prefix(destination, envelope::max_address));
 }
 
 void Refuser::admit_copy(envelope::ErrorFields& error) {
@@ -136,7 +135,7 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, base::Reas
                        ? of_.machines.explain_address(why.text, view.destination, now)
                        : why.text,
         .at = std::string(at),
-        .destination = std::string(base::utf8_prefix(view.destination, envelope::max_address)),
+        .destination = address_of_copy(view.destination, transit.pin),
         .cause = std::string(why.cause)};
     error.is_not_run = transit.is_unseen() && error.code != "link-lost";
     if (transit.is_possible_duplicate()) {
@@ -174,7 +173,7 @@ void Refuser::send_error(const Transit& message, envelope::ErrorFields error, bo
     }
     const std::string_view to = error_address(
         message, refusal, refusal == Refusal::forbidden ? Ground::access_rule : Ground::other, now);
-    error.destination = base::utf8_prefix(message.view.destination, envelope::max_address);
+    error.destination = address_of_copy(message.view.destination, message.pin);
     if (!to.empty()) {
         send_error(message, to, error, !is_sender_told, now);
     }

@@ -54,6 +54,11 @@ public:
 
     // Makes an error say that another attempt may have run.
     static void admit_copy(envelope::ErrorFields& error);
+    static bool goes_to_sender(const envelope::EnvelopeView& view, Refusal refusal) {
+        return ignores_reply_to(refusal) || receiver_of_errors(view) == view.source;
+    }
+    // The error of a call to many names the machine that it has missed.
+    static std::string address_of_copy(std::string_view destination, std::string_view machine);
     // With `echo`, the sender wants no answer, but may still hear of a refusal.
     static std::string_view receiver_of_errors(const envelope::EnvelopeView& view) {
         return view.reply_to == "echo" ? view.source : view.answer_to();

@@ -62,8 +62,8 @@ std::string outage_and_pool_options(const Policy& policy) {
     if (policy.prefers_nearest_machine) {
         add("spread", "nearest");
     }
-    if (policy.has_direct_queries) {
-        add("queries", "direct");
+    if (policy.direct_queries) {
+        add("queries", *policy.direct_queries ? "direct" : "queued");
     }
     return text;
 }
@@ -285,7 +285,7 @@ Result<void> Policy::set(std::string_view option, std::string_view value) {
             return base::Error{"EINVAL",
                                "`queries` is `queued` or `direct`, not " + base::in_quotes(value)};
         }
-        has_direct_queries = value == "direct";
+        direct_queries = value == "direct";
     } else if (option == "domain") {
         if (!value.empty() && !is_domain(value)) {
             return base::Error{"EINVAL",
@@ -331,7 +331,8 @@ Result<Policy> parse_policy(std::string_view text, Policy otherwise) {
             otherwise.reruns = was_pool ? 0 : otherwise.reruns;
             otherwise.job_memory = 0;
             otherwise.prefers_own_machine = true;
-            otherwise.has_direct_queries = otherwise.prefers_nearest_machine = false;
+            otherwise.direct_queries.reset();
+            otherwise.prefers_nearest_machine = false;
         }
         if (otherwise.kind == Policy::Kind::sticky && !read_key(next_part(rest, " "), otherwise)) {
             return bad(text);

@@ -30,7 +30,7 @@
 //   job_memory=4GiB      a caller's router keeps this much of a pool's jobs that have a slot
 //   spread=all           a pool's jobs don't prefer the workers of their caller's machine
 //   spread=nearest       they take the nearest free slot, however busy its machine is
-//   queries=direct       a pool's servers get lists of models and health checks without a slot
+//   queries=queued       lists of models and health checks take a slot of a pool's servers, too
 //   domain=web.example   the service has this name in DNS, too
 //   retry=attempts:3,budget:20%    a refused connection goes to another instance
 //   retry=on:5xx,timeout:1s        so does an HTTP request that fails, or takes longer
@@ -99,9 +99,10 @@ struct Policy {
     base::Duration run_timeout{};  // zero: none
     std::uint64_t job_memory = 0;  // zero: 128 times the setting `limits.queue`
     bool prefers_own_machine = true;
-    bool has_direct_queries = false;
+    std::optional<bool> direct_queries{};  // a router of 0.6.0 has another default
     bool prefers_nearest_machine = false;
 
+    bool has_direct_queries() const { return kind == Kind::pool && direct_queries.value_or(true); }
     Spread spread() const {
         return prefers_nearest_machine ? Spread::nearest
                : prefers_own_machine   ? Spread::remote

@@ -454,7 +454,7 @@ base::Result<void> StreamEnds::admit_to_instance(StreamEnd& end,
             "`" + use.service + "` at " + of_.options.machine + " is not the primary"};
     }
     const services::Policy* pool = of_.availability.pool_policy(use.service);
-    incoming.is_query = request.is_query && pool != nullptr && pool->has_direct_queries &&
+    incoming.is_query = request.is_query && pool != nullptr && pool->has_direct_queries() &&
                         instance->where.scheme == envelope::InstanceAddress::Scheme::http;
     if (request.port == 0 && !incoming.is_query && services::slots_of(instance->service) > 0 &&
         pool != nullptr) {

@@ -78,13 +78,7 @@ std::uint32_t Availability::reruns_of(std::string_view name) const {
 }
 
 base::Duration Availability::mesh_wait() const {
-    constexpr std::uint64_t day_ms = std::uint64_t{24} * 3'600'000;
-    const MachineEntry* issuer = options_.wait > base::Duration{} || options_.issuer.empty()
-                                     ? nullptr
-                                     : table_.machine(options_.issuer);
-    return issuer != nullptr && !issuer->self && issuer->catalog != nullptr
-               ? std::chrono::milliseconds(std::min(issuer->catalog->wait_ms, day_ms))
-               : options_.wait;
+    return options_.wait == Options::usual_wait ? issuers_wait_ : options_.wait;
 }
 
 bool Availability::has_departed(std::string_view name) const {
@@ -115,11 +109,12 @@ bool Availability::has_instance(const envelope::Address& to) const {
     return service != nullptr && std::ranges::any_of(service->offers, is_there);
 }
 
-// No wait helps a call that an instance which is up can't take, or one to a misspelt machine.
+// No wait helps a call that an instance which is up can't take, or one to a misspelt or revoked machine.
 bool Availability::awaits_instance(const envelope::Address& to) const {
     return wait_of(to.service) > base::Duration{} && !has_instance(to) &&
            (to.machine.empty() || to.machine == options_.machine ||
-            machines().state_of(to.machine) != Reachability::State::unknown);
+            (machines().state_of(to.machine) != Reachability::State::unknown &&
+             machines().state_of(to.machine) != Reachability::State::revoked));
 }
 
 Availability::Verdict Availability::for_envelope(const envelope::Address& to,
@@ -237,6 +232,11 @@ void Availability::on_machine_changed(const std::string& machine,
                                       base::Instant now) {
     if (machine != options_.machine) {
         machines().on_changed(machine, view, now);
+    }
+    if (machine == options_.issuer && machine != options_.machine && view &&
+        view->catalog != nullptr) {
+        constexpr std::uint64_t day_ms = std::uint64_t{24} * 3'600'000;
+        issuers_wait_ = std::chrono::milliseconds(std::min(view->catalog->wait_ms, day_ms));
     }
     const MachineEntry* before = table_.machine(machine);
     const bool had_route = before != nullptr && before->reachable();

@@ -148,6 +148,7 @@ private:
     const Options& options_;
     const RouteTable& table_;
     Returning returning_;
+    base::Duration issuers_wait_ = Options::usual_wait;  // the last one heard
     bool has_announced_stop_ = false;
     bool is_stopped_ = false;
 };

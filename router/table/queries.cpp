@@ -33,7 +33,7 @@ bool is_query(const envelope::EnvelopeView& message) {
 const MachineEntry* machine_for_query(const RouteTable& table, std::string_view destination) {
     const envelope::Address to = envelope::split_address(destination);
     const ServiceEntry* service = table.service(to.service);
-    if (service == nullptr || !service->policy->has_direct_queries) {
+    if (service == nullptr || !service->policy->has_direct_queries()) {
         return nullptr;
     }
     const services::Wanted marked{.capability =

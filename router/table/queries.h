@@ -1,5 +1,5 @@
 // Queries: the lists of models and the health checks that a server with slots answers without a slot,
-// if its pool has `queries=direct` (docs/jobs.md). They take an ordinary byte stream.
+// unless its pool has `queries=queued` (docs/jobs.md). They take an ordinary byte stream.
 // A broken server still answers them, so their success never speaks for a server.
 #pragma once
 

@@ -12,7 +12,7 @@ namespace {
 constexpr base::Duration revocation_spread_time = std::chrono::seconds(5);
 constexpr base::Duration absent_prune_interval = std::chrono::minutes(1);
 constexpr std::size_t departures_max = 50'000;
-constexpr std::size_t departed_machines_max = 16;  // for each service
+constexpr std::size_t departed_machines_max = 1'024;  // for each service
 constexpr base::Duration absent_sweep_interval = std::chrono::seconds(3);
 // Errors and lost jobs name the state of a machine for this long.
 constexpr base::Duration stopped_ephemeral_ttl = std::chrono::seconds(15);
@@ -224,6 +224,19 @@ std::optional<base::Instant> Reachability::unreachable_since(std::string_view se
         std::ranges::for_each(found->second.machines, add);
     }
     return last;
+}
+
+std::vector<std::string_view> Reachability::absent_with(std::string_view service) const {
+    std::vector<std::string_view> absent;
+    if (const auto found = departed_.find(service); found != departed_.end()) {
+        std::ranges::copy_if(found->second.machines, std::back_inserter(absent),
+                             [this](const std::string& name) {
+                                 const State state = state_of(name);
+                                 return state == State::unreachable ||
+                                        (state == State::stopped && !is_ephemeral(name));
+                             });
+    }
+    return absent;
 }
 
 Reachability::Machine* Reachability::find_or_add(const std::string& machine, base::Instant now) {

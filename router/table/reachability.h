@@ -60,6 +60,8 @@ public:
         base::Instant unlisted_since = base::never;  // when `pool_machine` was forgotten
     };
     const std::map<std::string, Departed, std::less<>>& departed() const { return departed_; }
+    // The members that offered the service when they lost their routes, and may come back.
+    std::vector<std::string_view> absent_with(std::string_view service) const;
     // Returns when `machine` became unreachable. Without a machine, it returns the latest such time
     // among the absent machines that offered the service.
     std::optional<base::Instant> unreachable_since(std::string_view service,

@@ -32,6 +32,7 @@
 #include "router/services/local_services.h"
 #include "router/services/policy.h"
 #include "router/table/service_balance.h"
+#include "router/table/service_lags.h"
 
 namespace jetway::router {
 
@@ -128,8 +129,9 @@ struct ServiceEntry {
     std::shared_ptr<const services::Policy> policy;  // never null in a finished table
     std::uint64_t policy_revision = 0;               // 0 if the policy is the default one
     std::string policy_machine;                      // where the policy was set
-    mutable std::uint32_t turn = 0;  // counts the choices: forwarding writes only this and `meter`
+    mutable std::uint32_t turn = 0;  // counts the choices: forwarding writes only these three
     mutable std::shared_ptr<ServiceMeter> meter;  // null until ServiceMeters::of()
+    mutable ServiceLags lags;
 
     // Each capability by ability_of(), and the cost of the way to the nearest instance that has it.
     std::vector<std::pair<std::uint64_t, std::uint16_t>> capabilities;

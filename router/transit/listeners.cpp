@@ -35,6 +35,51 @@ std::vector<std::string_view> listening_machines(const Destination& to, const Ro
     return machines;
 }
 
+std::vector<std::string_view> absent_listeners(const Destination& to,
+                                               std::vector<std::string_view> machines,
+                                               const Availability& availability) {
+    std::vector<std::string_view> absent = availability.machines().absent_with(to.address.service);
+    if (!absent.empty()) {
+        std::ranges::sort(machines);
+        std::erase_if(absent, [&](std::string_view name) {
+            return std::ranges::binary_search(machines, name);
+        });
+    }
+    return absent;
+}
+
+std::string why_missed(const std::vector<std::string_view>& absent,
+                       const Availability& availability, base::Instant now) {
+    constexpr std::size_t named_max = 32;
+    std::string text = "it has missed ";
+    for (std::size_t i = 0; i < std::min(absent.size(), named_max); ++i) {
+        text.append(i > 0 ? ", " : "").append(absent[i]);
+    }
+    if (absent.size() > named_max) {
+        text += " and " + std::to_string(absent.size() - named_max) + " more machines";
+    }
+    return absent.size() == 1 ? availability.machines().explain(text, absent.front(), now)
+                              : text + ", which can't be reached";
+}
+
+std::vector<std::string_view> once_for_each_answer(const Destination& to,
+                                                   std::vector<std::string_view> machines,
+                                                   const RouteTable& table) {
+    if (to.address.every_instance() && to.service != nullptr) {
+        const Offer* last = nullptr;  // the offers of one machine follow each other
+        for (const Offer& offer : to.service->offers) {
+            const MachineEntry& machine = table.machine_at(offer.machine);
+            if (offer.up() && offer.takes == Takes::envelopes && machine.reachable()) {
+                if (last != nullptr && last->machine == offer.machine) {
+                    machines.push_back(machine.name);
+                }
+                last = &offer;
+            }
+        }
+    }
+    return machines;
+}
+
 base::Duration stall_timeout_of(const ServiceEntry* service, base::Duration hold_timeout) {
     const base::Duration wanted =
         service != nullptr ? service->policy->outage_timeout : base::Duration{};

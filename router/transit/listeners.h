@@ -17,6 +17,17 @@ std::vector<std::string_view> listening_machines(const Destination& to, const Ro
                                                  const Availability& availability,
                                                  base::Instant now);
 
+// The members with a listener that are not among those machines, because they have no route.
+std::vector<std::string_view> absent_listeners(const Destination& to,
+                                               std::vector<std::string_view> machines,
+                                               const Availability& availability);
+std::string why_missed(const std::vector<std::string_view>& absent,
+                       const Availability& availability, base::Instant now);
+// For `service@**`, a machine stands there once for each of its instances.
+std::vector<std::string_view> once_for_each_answer(const Destination& to,
+                                                   std::vector<std::string_view> machines,
+                                                   const RouteTable& table);
+
 // The other listeners wait for so long for one that makes no progress.
 constexpr base::Duration listener_stall_timeout = std::chrono::seconds(3);
 // A service's `outage_timeout` extends that time, but it ends before `limits.hold_timeout` does.

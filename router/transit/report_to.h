@@ -11,6 +11,9 @@ struct ReportTo {
         sender,   // a program here: `party` is its client number, and `number` its own count
         flow,     // the message has arrived in the flow `party`, with this number
         hairpin,  // it answers the message with this number in the flow `party`
+        part,     // it is a part of the call `party` in SplitCalls
+        answer,   // it answers that call
+        outcome,  // it is the outcome of the job `party`
     };
 
     std::uint64_t party = 0;
@@ -18,6 +21,9 @@ struct ReportTo {
     Kind kind = Kind::nobody;
 
     bool is_set() const { return kind != Kind::nobody; }
+    bool is_of_split_call() const { return kind == Kind::part || kind == Kind::answer; }
+    // True if it can't go to another instance once a program has it.
+    bool stays_with_instance() const { return kind == Kind::part || kind == Kind::outcome; }
 };
 
 // The state of a message that is settled from end to end.

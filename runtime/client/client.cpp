@@ -87,7 +87,10 @@ struct Client::Core {
                         }
                         services.put(std::move(one), now());
                     },
-                .refused = [&client](const JetwayError& why) { client.refused(error_from(why)); },
+                .refused =
+                    [&client](const JetwayError& why) {
+                        client.refused(error_from(why), why.may_have_run);
+                    },
                 .log =
                     [&client](int level, const std::string& text) {
                         if (level <= warning && client.events_.warning) {
@@ -312,8 +315,9 @@ void Client::say_goodbye() {
 
 // --- Calls
 
-void Client::refused(base::Error why) {
-    later([this, why = std::move(why)] {
+void Client::refused(base::Error why, bool may_have_run) {
+    later([this, why = std::move(why), may_have_run] {
+        may_have_run_ = may_have_run;
         if (events_.refused) {
             events_.refused(why);
         }
@@ -328,7 +332,7 @@ void Client::send(const envelope::EnvelopeFields& fields) {
     call.done = [this, size](const detail::Outcome& outcome) {
         unsent_ -= size;
         if (outcome.error) {
-            refused(error_from(*outcome.error));
+            refused(error_from(*outcome.error), outcome.error->may_have_run);
         }
     };
     core_->protocol.calls().start(std::move(call), core_->now());
@@ -348,6 +352,7 @@ std::uint64_t Client::ask(const envelope::EnvelopeFields& fields, base::Instant 
                 failure_detail_ = FailureDetail::of(view->error);
             }
             may_have_run_ = !error || error->may_have_run;
+            failed_machine_ = error ? detail::machine_of_answer(incoming) : "";
             on_answer(id, error ? error_from(*error) : view_of(incoming), false);
         });
     };
@@ -639,6 +644,29 @@ base::Result<void> Client::settle() {
         return base::Error{"link-lost", "the connection to the router broke"};
     }
     return is_open() || calls.is_suspended() ? base::Result<void>() : why_closed_;
+}
+
+base::Result<void> Client::await_outcomes(std::optional<base::Duration> timeout) {
+    detail::Calls& calls = core_->protocol.calls();
+    detail::OutcomeWait wait;
+    wait.begin(calls, timeout ? std::optional(time_of(runtime_.now() + *timeout)) : std::nullopt,
+               core_->now());
+    wake();
+    while (calls.awaits_outcomes() || !due_.empty()) {
+        const std::uint64_t seen = calls.unsettled().outcomes();
+        const auto has_news = [&] {
+            return due_.empty() &&
+                   (calls.unsettled().outcomes() != seen || !calls.awaits_outcomes());
+        };
+        if (!runtime_.wait_until(
+                has_news, base::Instant(wait.until(calls, core_->now()).time_since_epoch()))) {
+            may_have_run_ = true;
+            return base::Error{"timeout", "no outcome has come in time; the message can still run"};
+        }
+    }
+    const std::optional<JetwayError> failure = calls.unsettled().take_unheard();
+    may_have_run_ = failure ? failure->may_have_run : may_have_run_;
+    return failure ? error_from(*failure) : base::Result<void>();
 }
 
 base::Result<void> Client::await_room(const std::string& destination, std::size_t bytes) {

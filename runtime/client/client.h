@@ -146,8 +146,10 @@ public:
               base::ByteView headers = {});
     // That of the latest error that a request has got.
     const FailureDetail& failure_detail() const { return failure_detail_; }
-    // Whether a handler may have got the request of the latest error.
+    // Whether a handler may have got the call of the latest error.
     bool may_have_run() const { return may_have_run_; }
+    // The machine that the latest error of a request to many is about.
+    const std::string& failed_machine() const { return failed_machine_; }
     // Restarts the clock of the pool's `run_timeout` for a job.
     void renew(std::uint64_t job);
     // Ends a job that was not begun.
@@ -192,6 +194,9 @@ public:
     // Returns when the router has read everything that was sent. Refusals that it gave at once have
     // arrived by then. Fails if a connection broke meanwhile, because envelopes may be lost.
     base::Result<void> settle();
+    // Returns when all messages outside pools have their outcomes, which go to Events::refused if they are
+    // failures. Without a `timeout`, it gives up when no outcome has come for 30 s.
+    base::Result<void> await_outcomes(std::optional<base::Duration> timeout);
     // If the destination is on HOLD, waits until it has made room for so many bytes, or no progress
     // within the timeout. Then it does what settle() does.
     base::Result<void> await_room(const std::string& destination, std::size_t bytes);
@@ -212,7 +217,7 @@ private:
     void on_dialled(base::Result<std::unique_ptr<io::Stream>> stream);
     void on_greeted(const std::string& address);
     void on_answer(std::uint64_t id, const base::Result<envelope::EnvelopeView>& answer, bool last);
-    void refused(base::Error why);
+    void refused(base::Error why, bool may_have_run);
     void flush();
     void disconnect(base::Error why);
     void say_goodbye();
@@ -236,6 +241,7 @@ private:
 
     base::Error why_closed_;
     FailureDetail failure_detail_;
+    std::string failed_machine_;
     std::string address_;
     std::string machine_id_;
     bool is_woken_ = false;

@@ -124,7 +124,7 @@ void JobLedger::on_outcome(std::uint64_t number, const base::Error& error) {
     Failure& call = entry->call;
     stage_.world.story(call.what +
                        (error.code.empty() ? " is answered" : " fails: " + error.detail));
-    if (++entry->outcomes > 1 && call.is_job) {
+    if (++entry->outcomes - entry->reports > 1 && call.is_job) {
         Failure again = call;
         again.ended = stage_.world.now();
         stage_.judge.on_second_outcome(again);
@@ -138,6 +138,15 @@ void JobLedger::on_outcome(std::uint64_t number, const base::Error& error) {
     }
     if (error.code.empty() && ++entry->answers > entry->runs) {
         stage_.judge.fail_safety_unless_corrupted(call.what + " has more answers than runs");
+    }
+}
+
+void JobLedger::on_reported(std::uint64_t number, const base::Error& error) {
+    if (Entry* entry = find(number)) {
+        if (++entry->reports > 1) {
+            stage_.judge.fail_safety_unless_corrupted(entry->call.what + " is reported twice");
+        }
+        on_outcome(number, error);
     }
 }
 
@@ -199,7 +208,7 @@ void JobLedger::review(base::Duration length_max) {
             stage_.timeline.note_use(Work::pool_jobs, call.sent, call.ended);
         }
         // Programs that don't know `may_have_run` rely on the code alone.
-        if (entry.has_outcome && entry.runs > 0 && entry.outcomes == 1 &&
+        if (entry.has_outcome && entry.runs > 0 && entry.outcomes - entry.reports <= 1 &&
             std::ranges::count(refusal_codes, call.error.code) > 0) {
             stage_.judge.fail_safety_unless_corrupted(call.what + " has run, but fails with " +
                                                       call.error.code);

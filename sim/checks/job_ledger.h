@@ -28,6 +28,7 @@ public:
         std::uint32_t runs = 0;
         std::uint32_t running = 0;
         std::uint32_t outcomes = 0;
+        std::uint32_t reports = 0;  // those of the outcomes that were errors for a message's sender
         std::uint32_t answers = 0;
         bool is_said_not_run = false;
         bool is_reviewed = false;
@@ -48,6 +49,8 @@ public:
     void on_finished(std::uint64_t number);
     void on_cancelled(std::uint64_t number);
     void on_outcome(std::uint64_t number, const base::Error& error);
+    // The sender of a hairpin hears of a failure, too.
+    void on_reported(std::uint64_t number, const base::Error& error);
     void on_refused(HostId caller, const std::string& destination, std::uint64_t number,
                     const base::Error& error);
     void on_not_run(std::uint64_t number);

@@ -137,7 +137,7 @@ void CallLoad::start(Role& role) {
             },
         .on_not_run = [this](std::uint64_t number) { ledger_.on_not_run(number); },
         .on_reported = [this](std::uint64_t number,
-                              const base::Error& error) { ledger_.on_outcome(number, error); }};
+                              const base::Error& error) { ledger_.on_reported(number, error); }};
     role.program = programs_
                        .emplace_back(std::make_unique<Program>(
                            stage_.world, role.host, static_cast<std::uint32_t>(random_.next()),

@@ -295,14 +295,15 @@ void Program::finish_job(std::uint64_t id, const Job& job) {
     }
     detail::Call call;
     const JetwayError cancelled("cancelled", "nobody has asked for that");
-    const JetwayError failed("failed", "the worker is broken");
+    const JetwayError failed = detail::from_handler(JetwayError("failed", "the worker is broken"));
     const Reply reply = events_.reply_to && !job.is_answer ? events_.reply_to(job.number) : Reply{};
     detail::pack_fields(call, padding_of(reply.padding),
                         cancelled_.erase(id) > 0 ? &cancelled
                         : reply.fails            ? &failed
                                                  : nullptr,
                         job.number);
-    core_->services.answer(id, std::move(call), time_of(world_.now()));
+    core_->services.answer(id, std::move(call), time_of(world_.now()),
+                           reply.fails ? &failed : nullptr);
     turn();
 }
 

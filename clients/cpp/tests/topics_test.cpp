@@ -101,24 +101,24 @@ TEST_CASE("a callback needs no options, and a wildcard of MQTT is a literal with
     }
 }
 
-TEST_CASE("a subscriber waits for its router on request, until it comes or the client closes") {
+TEST_CASE("a subscriber waits for its router, until it comes or the client closes") {
     const std::string path = "/tmp/jetway-test-" + std::to_string(::getpid()) + "-late.sock";
     const Router router;
     jetway::Options options;
     options.timeout = std::chrono::milliseconds(1);
     options.log = [](int, std::string_view) {};
     jetway::Client client(path, options);
-    jetway::Subscribing waiting;
-    waiting.wait_for_router = true;
+    jetway::Subscribing impatient;
+    impatient.wait_for_router = false;
     std::string code = "waits";
     std::thread subscriber([&] {
         try {
-            code = client.subscribe("temp/*", waiting).is_closed() ? "closed" : "open";
+            code = client.subscribe("temp/*").is_closed() ? "closed" : "open";
         } catch (const jetway::JetwayError& error) {
             code = error.code;
         }
     });
-    CHECK_THROWS_WITH((void)client.subscribe("temp/*"), doctest::Contains("wait_for_router"));
+    CHECK_THROWS_WITH((void)client.subscribe("temp/*", impatient), doctest::Contains("no-router"));
     SUBCASE("it comes") {
         CHECK(::symlink(router.path().c_str(), path.c_str()) == 0);
         subscriber.join();

@@ -53,6 +53,22 @@ export class Backlog {
     this.#forget(waiting);
   }
 
+  /** Returns how many it has removed. */
+  removeIf(isWanted: (waiting: Waiting) => boolean): number {
+    const before = this.size;
+    for (const queue of [...this.#aside.values(), this.#queue]) {
+      for (let left = queue.size; left > 0; --left) {
+        const waiting = queue.shift() as Waiting;
+        if (isWanted(waiting)) {
+          this.#forget(waiting);
+        } else {
+          queue.add(waiting);
+        }
+      }
+    }
+    return before - this.size;
+  }
+
   *[Symbol.iterator](): Iterator<Waiting> {
     for (const queue of [...this.#aside.values(), this.#queue]) {
       yield* queue;

@@ -7,6 +7,7 @@ import { setFlags, SETTLES } from "./frames.js";
 import { again, ANSWER_WAITS, type Call, isAnswer, type Message, nameOf, pack, reply } from "./message.js";
 import { encode, Packed } from "./msgpack.js";
 import { mostBytes, Outbox } from "./outbox.js";
+import { Roll } from "./roll.js";
 import type { Trace } from "./trace.js";
 import { envelopeOf, type Flush } from "./unsettled.js";
 
@@ -19,6 +20,7 @@ export class Calls {
   writing: Message[] = [];
   readonly messages = new Set<Message>(); // all that aren't done
   readonly asked = new Map<number, Message>();
+  readonly #rolls = new WeakMap<Message, Roll>(); // of the requests to many
   readonly #connection: Connection;
   readonly #firstNumber: number;
   #lastNumber: number;
@@ -37,7 +39,7 @@ export class Calls {
       destination, fields, call, size: mostBytes(destination, fields), deadline: now + timeout,
       number: kind === "send" ? 0 : ++this.#lastNumber, answers: [], written: false, ordinal: 0,
       callKey: fields.id !== undefined || fields.replyTo !== undefined ? ++this.#lastNumber : undefined,
-      mark: kind === "send" && !destination.endsWith("*") ? ++this.#lastMark : undefined, // an event has no known receiver
+      mark: kind === "send" ? ++this.#lastMark : undefined,
     };
     this.post(message);
     return message;
@@ -61,6 +63,28 @@ export class Calls {
         this.#connection.due(flush.deadline);
       }
     }
+  }
+
+  onClosing(): void {
+    this.#connection.unsettled.closingMark = ++this.#lastMark;
+  }
+
+  /** True while a message outside a pool has no outcome. */
+  get awaitsOutcomes(): boolean {
+    return this.#connection.unsettled.awaited(1) > 0 || [...this.messages].some(({ mark }) => mark !== undefined);
+  }
+
+  /** Takes the body of ASKED. */
+  onAsked([number, asked, absent]: unknown[]): void {
+    const message = this.asked.get(number as number);
+    if (message !== undefined && Array.isArray(asked) && Array.isArray(absent)) {
+      this.#rolls.set(message, new Roll(asked, absent));
+    }
+  }
+
+  #endGather(message: Message): void {
+    this.forget(message);
+    message.call?.done([...message.answers, ...this.#rolls.get(message)?.errors(message.destination) ?? []]);
   }
 
   // Why no call can begin.
@@ -173,6 +197,9 @@ export class Calls {
     }
     if (message.call?.kind === "requestAll") {
       message.answers.push(arrived);
+      if (this.#rolls.get(message)?.note(arrived)) {
+        this.#endGather(message);
+      }
     } else if (this.forget(message) && error === undefined) {
       message.call?.done([arrived]);
     } else if (error !== undefined) {
@@ -198,8 +225,7 @@ export class Calls {
     if (call === undefined) {
       this.giveUp(message, `it could not be sent for ${ANSWER_WAITS / 1000} s`);
     } else if (call.kind === "requestAll" && message.written) {
-      this.forget(message);
-      call.done(message.answers);
+      this.#endGather(message);
     } else if (message.written) {
       this.#fail(message, "timeout", `no answer from ${destination} within ${call.timeout} ms`);
     } else if (this.outbox.held(destination)) {

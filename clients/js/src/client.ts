@@ -94,6 +94,9 @@ export class BaseClient {
   #timer: ReturnType<typeof setTimeout> | undefined;
   #timerAt = Infinity;
   #wasClosed = false;
+  #hasRun = false;
+  #telling = 0; // calls of onError that have not ended
+  #untaken: JetwayError | undefined; // the first failure of a message for which onError has thrown
   readonly #stopping = new AbortController();
   /** Aborts when a signal or close() begins the shutdown. An endless handler should then return. */
   readonly stopSignal: AbortSignal = this.#stopping.signal;
@@ -106,7 +109,7 @@ export class BaseClient {
     this.#catchUp = new CatchUp(platform, () => within(undefined, () => this.#tick()));
     const report = (error: JetwayError) => {
       this.#log.warn("refused", `refused: ${error.code}: ${error.message}`);
-      this.#tell(() => options.onError?.(error));
+      void this.#tellError(error);
     };
     this.#protocol = new Protocol({
       open: () => within(undefined, () => this.#open()), // a handler may make the first call
@@ -136,6 +139,7 @@ export class BaseClient {
       report,
     });
     this.#protocol.isNeeded = () => this.#topics.isInCallback;
+    this.#protocol.isTelling = () => this.#telling > 0;
   }
 
   /** The connection's own address. Empty while there is none. */
@@ -241,11 +245,11 @@ export class BaseClient {
   }
 
   /**
-   * Asks every machine that has the service: `name@*`. Resolves when `timeout` is over, with all answers
-   * that have come. Those that are errors have `error`.
+   * Asks every machine that has the service: `name` or `name@*`. Resolves when all have answered, or after `timeout`.
+   * A machine that fails, is too slow or can't be reached is there with an `error`.
    */
   async requestAll<T = any>(destination: string, data?: unknown, options: Call = {}): Promise<Envelope<T>[]> {
-    const answers = await traced(this.#call("requestAll", destination, data, options));
+    const answers = await traced(this.#call("requestAll", destination.includes("@") ? destination : `${destination}@*`, data, options));
     return answers.map((answer) => {
       try {
         return open(answer);
@@ -346,6 +350,7 @@ export class BaseClient {
    * signal or `shutdownTimeout` gives them up. Signals that the program handles itself are left to it.
    */
   async run(): Promise<void> {
+    this.#hasRun = true;
     const stop = this.#platform.onSignal(() => {
       // The handlers of another client may make their calls with this one.
       this.#protocol.isNeeded = () => this.#topics.isInCallback || (!this.#wasClosed && [...inRun].some((other) => other.mayRunHandlers));
@@ -365,14 +370,30 @@ export class BaseClient {
   /**
    * Gives back all names, lets handlers finish for at most `timeout` ms (8000), and ends the connection. It can only
    * shorten a shutdown that is in progress. Without a `timeout`, the timeout of an earlier close() still applies.
+   *
+   * It also waits for the outcomes of the messages that were sent, until `timeout`, or by default until none has come
+   * for 30 s. It then throws the first failure that neither `onError` nor a flush has taken. After run(), it does neither.
    */
-  close({ timeout = this.#wasClosed ? Infinity : TO_CLOSE }: { timeout?: number } = {}): Promise<void> {
+  close({ timeout }: { timeout?: number } = {}): Promise<void> {
+    const now = performance.now();
+    const isSender = !this.#hasRun && !this.#wasClosed;
+    if (isSender) {
+      this.#protocol.awaitOutcomes(timeout, now);
+    } else if (timeout !== undefined) {
+      this.#protocol.outcomes.shorten(now + timeout);
+    }
+    const limit = timeout ?? (this.#wasClosed ? Infinity : TO_CLOSE);
     this.#wasClosed = true;
     this.#protocol.topics.unsubscribeAll();
-    this.#protocol.close(timeout, performance.now());
+    this.#protocol.close(limit, now);
     this.#turn();
     this.#stopping.abort();
-    return this.#end;
+    return !isSender ? this.#end : traced(this.#end.then(() => {
+      const failure = this.#options.onError ? this.#untaken : this.#protocol.unsettled.takeUnheard();
+      if (failure !== undefined) {
+        throw failure;
+      }
+    }));
   }
 
   [asyncDispose](): Promise<void> {
@@ -581,7 +602,7 @@ export class BaseClient {
     if (error instanceof JetwayError) {
       const { code, message, at } = error;
       if (isOneWay(work.job.arrived) && !work.job.cancelled) {
-        this.#log.error("unreceived", `a handler of ${work.job.at.service.name} failed, and nobody gets its error`, error);
+        this.#log.error("unreceived", `a handler of ${work.job.at.service.name} failed`, error);
       }
       return { code: String(code), message: String(message), ...(at && { at: String(at) }), ...marks };
     }
@@ -600,6 +621,24 @@ export class BaseClient {
         this.#log.error("callback", "onConnect or onError failed", error);
       }
     });
+  }
+
+  async #tellError(error: JetwayError): Promise<void> {
+    if (this.#options.onError === undefined) {
+      return;
+    }
+    ++this.#telling;
+    try {
+      await new Promise<void>((resolve) => this.#platform.soon(resolve));
+      await within(undefined, () => this.#options.onError?.(error));
+    } catch (thrown) {
+      this.#log.error("callback", "onConnect or onError failed", thrown);
+      this.#untaken ??= error.envelopes.length > 0 ? error : undefined;
+    }
+    if (--this.#telling === 0 && this.#wasClosed) {
+      this.#protocol.close(Infinity, performance.now());
+      this.#turn();
+    }
   }
 
   // Connections

@@ -11,6 +11,7 @@ const FATES_KEPT = 64;
 const IDLE_FLOW_TIME = 120_000;
 const CROWDED_FLOW_TIME = 1000;
 const FLOWS_MAX = 8192;
+const ALL = 2 ** 32 - 1; // messages of a flow
 const SHARED = 1;
 export const HAIRPINS = 2;
 export const MESSAGES = 4;
@@ -34,6 +35,7 @@ interface Flow {
   reported: number; // how many of the fates this connection has had
   usedAt: number;
   isChanged: boolean;
+  isRecalled: boolean; // so its further messages are released already
 }
 
 export interface Place {
@@ -57,7 +59,6 @@ export class Flows {
   #ahead = 1;
   #begun = 0; // since the last report
   #isWhole = false;
-  #isClosing = false;
   #hasReported = false; // on this connection
   #read = 0;
   #readReported = 0;
@@ -80,7 +81,8 @@ export class Flows {
   /** The next messages of the connection have this flow, from this number on. */
   start(name: string, number: number, isShared: boolean): void {
     const flow = this.#byName.get(name) ??
-      { name, received: 0, begun: 0, unfinished: 0, marks: 0, running: [], fates: [], reported: 0, usedAt: 0, isChanged: false };
+      { name, received: 0, begun: 0, unfinished: 0, marks: 0, running: [], fates: [], reported: 0, usedAt: 0, isChanged: false,
+        isRecalled: false };
     this.#byName.set(name, flow);
     flow.marks |= isShared || number !== flow.received + 1 ? SHARED : 0;
     this.#latest = flow;
@@ -114,7 +116,7 @@ export class Flows {
     }
     --flow.unfinished;
     this.#noteChange(flow);
-    this.dueAt = this.#reportedAt + REPORT_INTERVAL;
+    this.dueAt = number === 1 ? now : this.#reportedAt + REPORT_INTERVAL; // the sender of a single message waits for it
     this.tick(now);
     if (kind === HANDLED) {
       return;
@@ -127,6 +129,23 @@ export class Flows {
     } else {
       flow.fates.push([number, 1, kind, error]);
     }
+  }
+
+  /** Releases a flow's messages from this number on. Returns the first that must leave its backlog. */
+  recall(name: string, from: number): Place | undefined {
+    const flow = this.#byName.get(name);
+    if (flow === undefined) {
+      return undefined;
+    }
+    this.#noteChange(flow);
+    this.isDue = true;
+    const number = Math.max(from, flow.begun + 1);
+    if (!(number <= flow.received)) {
+      return undefined;
+    }
+    flow.fates.push([number, ALL, RELEASED, null]);
+    flow.isRecalled = true;
+    return { flow, number };
   }
 
   /** Fails a hairpin that has finished. Returns false if its flow is forgotten. */
@@ -154,13 +173,6 @@ export class Flows {
   /** Over a network, the router holds back good news until the connection's first PING or PROGRESS. */
   askForFates(): void {
     this.isDue ||= this.#isConnected && !this.#hasReported;
-  }
-
-  /** The program closes. Returns false if that was said before. */
-  close(): boolean {
-    const isNew = !this.#isClosing && this.#isConnected;
-    this.#isClosing ||= isNew;
-    return isNew;
   }
 
   get hasNews(): boolean {
@@ -192,7 +204,7 @@ export class Flows {
     this.#hasReported = true;
     this.dueAt = Infinity;
     this.#forgetIdle(now);
-    return { flows, ahead: this.#ahead, read: this.#read, whole, closing: this.#isClosing };
+    return { flows, ahead: this.#ahead, read: this.#read, whole };
   }
 
   written(): void {

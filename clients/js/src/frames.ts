@@ -26,6 +26,8 @@ export const RENEW = 26;
 export const SETTLED = 27;
 export const FLOW = 28;
 export const PROGRESS = 29;
+export const RECALL = 30;
+export const ASKED = 31;
 
 export const POSSIBLE_DUPLICATE = 4; // a flag: the frame may have come before
 export const SETTLES = 128; // a flag: the other side wants to hear what becomes of the envelope

@@ -17,7 +17,7 @@ export interface Mapping {
   retries?: number;
   /** An item fails with `link-lost` when it has lost so many workers. The default is 5. */
   maxLosses?: number;
-  /** Other workers take over the failed items of a worker whose last five items have failed. */
+  /** Other workers take over the failed items of a worker whose last five items have failed. It is on by default. */
   avoidFailing?: boolean;
   /** How many items it reads ahead at most. */
   window?: number;

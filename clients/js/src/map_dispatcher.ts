@@ -31,7 +31,7 @@ export class Dispatcher extends Caller {
   #isDue = false;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(client: MapClient, { headers, timeout = Infinity, retries, maxLosses, avoidFailing = false }: Mapping,
+  constructor(client: MapClient, { headers, timeout = Infinity, retries, maxLosses, avoidFailing = true }: Mapping,
     onChange: () => void, onOutcome: Caller["onOutcome"]) {
     super(new MapRule({ retries, lossesMax: maxLosses, avoidsFailing: avoidFailing }), new Resumer(client, timeout), onOutcome);
     this.#client = client;

@@ -15,12 +15,13 @@ import { Connection, ended, nameIn, unsent } from "./connection.js";
 import { type Arrived, readEnvelope } from "./envelope.js";
 import { describe, JetwayError } from "./error.js";
 import {
-  ACK, BACKLOG, CANCEL, ENVELOPE, FLOW, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, kindOf, PING, PONG, PROGRESS, RENEW,
-  RESUME, RETURN, SETTLED, SETTLES, TOPIC, WORK,
+  ACK, ASKED, BACKLOG, CANCEL, ENVELOPE, FLOW, frame, type Frame, FrameReader, GOODBYE, HELLO, HOLD, join, kindOf, PING, PONG, PROGRESS,
+  RECALL, RENEW, RESUME, RETURN, SETTLED, SETTLES, TOPIC, WORK,
 } from "./frames.js";
 import type { Job, Service } from "./inbox.js";
 import { ANSWER_WAITS, type Call, type Message } from "./message.js";
 import { decode, LONG, Packed } from "./msgpack.js";
+import { OutcomeWait } from "./outcome_wait.js";
 import { readReturned, type ReturnBody } from "./returned.js";
 import { type Answer, Services, TO_LEAVE } from "./services.js";
 import { Topics } from "./topics.js";
@@ -69,6 +70,10 @@ export class Protocol extends Connection {
   /** While this is true, a shutdown keeps the connection. */
   isNeeded = () => false;
 
+  /** While this is true, close() waits, because `onError` may send a failed message again. */
+  isTelling = () => false;
+
+  readonly outcomes = new OutcomeWait();
   readonly #calls = new Calls(this);
   readonly #services = new Services(this, this.#calls);
   #attempts = 0;
@@ -174,6 +179,12 @@ export class Protocol extends Connection {
     }
   }
 
+  /** Call it before close(), which then also waits for the outcomes of the messages. */
+  awaitOutcomes(timeout: number | undefined, now: number): void {
+    this.#calls.onClosing();
+    this.outcomes.begin(now, timeout);
+  }
+
   /** Gives back all names, lets the handlers finish what is here, and ends the connection. A second call can shorten that. */
   close(timeout: number, now: number): void {
     if (!this.shutdown.hasBegun) {
@@ -204,7 +215,7 @@ export class Protocol extends Connection {
     const { token, session } = this.settings;
     this.#reader = new FrameReader(LONGEST_HELLO);
     this.urgent.push(frame(HELLO, { protocol: [1], role: "service", services: [], token, calls: true, backlog: true, topics: true,
-      flows: true, session, program: program() }));
+      flows: true, outcomes: true, session, program: program() }));
     this.enter("greeting", now + TO_CONNECT);
   }
 
@@ -381,6 +392,11 @@ export class Protocol extends Connection {
   }
 
   #end(): void {
+    const count = this.unsettled.awaited();
+    if (count > 0) {
+      const messages = count === 1 ? "1 message, which stays" : `${count} messages, which stay`;
+      this.host.warnAlways(`the client ends without the outcome of ${messages} with the router and can still run`);
+    }
     this.address = "";
     this.enter("closed");
     this.host.closed();
@@ -421,6 +437,14 @@ export class Protocol extends Connection {
     } else if (kind === SETTLED) {
       this.unsettled.settle(listIn(body).filter((fate) => Array.isArray(fate)) as Parameters<Unsettled["settle"]>[0]);
       this.flows.onSettled();
+    } else if (kind === RECALL) {
+      const [name, from] = listIn(body);
+      const first = this.flows.recall(String(name), Number(from));
+      if (first !== undefined) {
+        this.#services.giveBack(first);
+      }
+    } else if (kind === ASKED) {
+      this.#calls.onAsked(listIn(body));
     } else if (kind === TOPIC) {
       this.topics.received(body);
     } else if (kind === WORK) {
@@ -578,16 +602,23 @@ export class Protocol extends Connection {
       return;
     }
     const isLate = now >= shutdown.deadline;
-    if (isLate && shutdown.hasGivenUp) {
+    const until = this.outcomes.until(this.unsettled.outcomes, now);
+    const awaitsOutcomes = now < until && (this.#calls.awaitsOutcomes || this.isTelling());
+    if (isLate && shutdown.hasGivenUp && !awaitsOutcomes) {
       this.#leave(now);
       return;
     }
-    if (isLate) {
+    if (isLate && !shutdown.hasGivenUp) {
       this.#services.giveUpJobs(now);
     } else if (now >= shutdown.remindsAt) {
       shutdown.remind(this.#services.progress.jobs(), now).forEach((line) => this.host.warnAlways(line));
     }
-    if ((isLate && this.address === "" && !this.session.awaitsRouter) || this.#mayLeave(now)) {
+    if (awaitsOutcomes) {
+      if (this.settings.network) {
+        this.flows.askForFates();
+      }
+      this.due(shutdown.wake > now ? Math.min(until, shutdown.wake) : until);
+    } else if ((isLate && this.address === "" && !this.session.awaitsRouter) || this.#mayLeave(now)) {
       this.#leave(now);
     } else {
       this.due(shutdown.wake);
@@ -632,7 +663,7 @@ export class Protocol extends Connection {
       this.#end();
     } else {
       this.#reportDiscards();
-      if ((!this.unsettled.isEmpty && this.flows.close()) || this.flows.hasNews) {
+      if (this.flows.hasNews) {
         this.#report(now);
       }
       this.flows.isDue = false;

@@ -4,7 +4,7 @@ import { type Calls, MiB, packTrace } from "./calls.js";
 import { type Connection, ended, nameIn } from "./connection.js";
 import { type Arrived, isOneWay, wantsAnswer } from "./envelope.js";
 import type { JetwayError } from "./error.js";
-import { type FateError, HAIRPINS, MESSAGES } from "./flows.js";
+import { type FateError, HAIRPINS, MESSAGES, type Place } from "./flows.js";
 import { ATTACH, DETACH, frame } from "./frames.js";
 import { type Attachment, Inbox, type Job, type Service } from "./inbox.js";
 import { MAP_HEADER } from "./items.js";
@@ -109,6 +109,11 @@ export class Services {
   deliver(arrived: Arrived, size: number, now: number): void {
     const { envelope } = arrived;
     const attachment = this.inbox.find(envelope.destination);
+    if (arrived.place?.flow.isRecalled) {
+      --arrived.place.flow.unfinished;
+      ++this.inbox.arrivals;
+      return;
+    }
     if (arrived.place !== undefined) {
       arrived.place.flow.marks |= isOneWay(arrived) ? MESSAGES : HAIRPINS;
     }
@@ -252,6 +257,15 @@ export class Services {
         this.inbox.remove(attachment, waiting);
         this.discard(waiting.arrived, { code: "cancelled", message: "it has not started" }, now, attachment, waiting.since);
       }
+    }
+  }
+
+  /** Drops this waiting message and the later ones of its flow, which another instance gets. */
+  giveBack({ flow, number }: Place): void {
+    for (const { waiting } of this.inbox.attachments.values()) {
+      this.inbox.bytes -= waiting.bytes;
+      flow.unfinished -= waiting.removeIf(({ arrived: { place } }) => place?.flow === flow && place.number >= number);
+      this.inbox.bytes += waiting.bytes;
     }
   }
 

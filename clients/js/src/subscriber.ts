@@ -17,7 +17,7 @@ export interface SubscribeOptions {
   ahead?: number;
   /** Ends the subscription, which then throws the signal's reason. */
   signal?: AbortSignal;
-  /** Awaiting the subscription waits for the router as long as it takes, as serve() does. */
+  /** With `false`, awaiting the subscription throws `no-router` after the client's timeout. */
   waitForRouter?: boolean;
 }
 

@@ -141,9 +141,9 @@ export class TopicCalls {
     }
     const untilReady = async () => {
       isAwaited = true;
-      const waits = options.waitForRouter && !this.#host.stopSignal.aborted;
+      const waits = (options.waitForRouter ?? true) && !this.#host.stopSignal.aborted;
       await (waits ? this.#untilRouter(ended) : Promise.race([ended, this.wait("subscribed")]))
-        .catch((error) => this.#close(subscriber, { error: withAdvice(error) }));
+        .catch((error) => this.#close(subscriber, { error }));
       if (subscriber.failure !== undefined) {
         throw subscriber.failure.error;
       }
@@ -273,9 +273,4 @@ export class TopicCalls {
     this.#protocol.topics.unsubscribe(subscriber, failure);
     this.#host.turn();
   }
-}
-
-function withAdvice(error: unknown): unknown {
-  return error instanceof JetwayError && error.code === "no-router"
-    ? Object.assign(new JetwayError(error.code, `${error.message}. To wait for the router, pass waitForRouter: true`), error) : error;
 }

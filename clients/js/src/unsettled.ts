@@ -11,6 +11,7 @@ export const HANDLED = 0; // the kinds of fates
 export const RAISED = 1;
 export const FAILED = 2;
 export const RELEASED = 4;
+const QUEUED = 6;
 
 const KEPT_BYTES_MAX = 32 << 20;
 const HEADER = 8;
@@ -22,6 +23,7 @@ interface Kept {
   open: number;
   message: Message;
   bytes: number;
+  isQueued?: boolean; // in a pool
   isSettled?: Uint8Array; // for each message of a batch, once a part of it is settled
 }
 
@@ -38,6 +40,10 @@ export class Unsettled {
   /** How many envelopes the earlier connections of the session have brought. */
   earlier = 0;
   readonly flushes = new Set<Flush>();
+  /** It grows with each report, except for the failures from `closingMark` on. */
+  outcomes = 0;
+  /** Or else an `onError` that sends its message again would keep close() waiting for ever. */
+  closingMark = Infinity;
   readonly #report: (error: JetwayError) => void;
   #kept: Kept[] = []; // by their numbers; some may be settled
   #settled = 0;
@@ -51,6 +57,24 @@ export class Unsettled {
 
   get isEmpty(): boolean {
     return this.#kept.length === this.#settled;
+  }
+
+  /** Counts the messages for which close() waits, up to about `most`. */
+  awaited(most = Infinity): number {
+    let count = 0;
+    for (const { open, isQueued } of this.#kept) {
+      count += isQueued ? 0 : open;
+      if (count >= most) {
+        break;
+      }
+    }
+    return count;
+  }
+
+  takeUnheard(): JetwayError | undefined {
+    const error = this.#unheard;
+    this.#unheard = undefined;
+    return error;
   }
 
   begin(earlier: number): void {
@@ -104,7 +128,15 @@ export class Unsettled {
 
   settle(fates: [first: number, count: number, kind: number, error: unknown][]): void {
     for (const [first, count, kind, error] of fates) {
+      this.outcomes += kind === HANDLED || kind === QUEUED ? 1 : 0;
+      if (kind === QUEUED) {
+        for (const kept of this.#kept.slice(this.#indexOf(first), this.#indexOf(first + count))) {
+          kept.isQueued ||= kept.first >= first;
+        }
+        continue;
+      }
       this.take(first, first + count, kind === HANDLED ? undefined : (message, index) => {
+        this.outcomes += (message.mark ?? 0) < this.closingMark ? 1 : 0;
         this.#fail(errorIn(error, "router@"), message, index, kind !== RAISED);
       });
     }
@@ -126,8 +158,7 @@ export class Unsettled {
   }
 
   watch(flush: Flush): void {
-    flush.failure = this.#unheard;
-    this.#unheard = undefined;
+    flush.failure = this.takeUnheard();
     this.flushes.add(flush);
   }
 

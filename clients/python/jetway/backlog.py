@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterator
-from itertools import chain
+from itertools import chain, filterfalse
 from typing import Generic, Protocol, TypeVar
 
 from .messages import Envelope
@@ -66,6 +66,13 @@ class Backlog(Generic[Job]):
         self.count -= count
         self.size -= sum([job.size for job in jobs])
         return jobs
+
+    def remove_if(self, is_wanted: Callable[[Job], bool]) -> None:
+        self._queue = deque(filterfalse(is_wanted, self._queue))
+        self.aside = {source: kept for source, jobs in self.aside.items()
+                      if (kept := deque(filterfalse(is_wanted, jobs)))}
+        self.count = sum(1 for _ in self)
+        self.size = sum(job.size for job in self)
 
     def remove(self, job: Job) -> None:
         jobs = self.aside.get(job.envelope.source)

@@ -28,7 +28,7 @@ from .messages import not_run
 from .protocol import FOREVER, Call, Envelope, JetwayError, Reply, checked_headers
 from .publications import Publication, checked_name, end_of, publication_of
 from .records import FLUSH, REQUEST, SEND
-from .shutdown import CLOSE_TIMEOUT, Latch, run_on_thread
+from .shutdown import CLOSE_TIMEOUT, Latch, is_failure, run_on_thread
 from .signals import Listener
 
 __all__ = ["Client", "Envelope", "JetwayError", "Reply"]
@@ -113,7 +113,7 @@ class Client:
     def map(self, destination: str, items: Iterable[Any], *, ordered: bool = True,
             return_errors: bool = False, window: int = maps.WINDOW, headers: Optional[Dict[str, str]] = None,
             timeout: Optional[float] = None, retries: int = 0,
-            max_losses: int = LOSSES_MAX, avoid_failing: bool = False) -> Generator[Any, None, None]:
+            max_losses: int = LOSSES_MAX, avoid_failing: bool = True) -> Generator[Any, None, None]:
         """Runs the service's handler for each item, on all its workers, and yields the results in order.
 
         It reads `items` lazily, at most `window` ahead. Without `ordered`, it yields (index, result) as they finish.
@@ -121,7 +121,7 @@ class Client:
         lost runs again. `timeout` limits each wait without any worker. Leaving the loop cancels the rest.
         An item whose handler has failed runs again up to `retries` times, on another machine if one is working.
         An item fails with `link-lost` when it has lost `max_losses` workers.
-        With `avoid_failing`, other workers take over the failed items of a worker whose last five items have failed.
+        Other workers take over the failed items of a worker whose last five items have failed.
         """
         self._start()
         loop = self._loop
@@ -133,9 +133,9 @@ class Client:
 
     def request_all(self, destination: str, data: Any = None, *, headers: Optional[Dict[str, str]] = None,
                     timeout: Optional[float] = None) -> List[Envelope]:
-        """Asks every machine that has the service: `name@*`. Returns the answers that came within `timeout`.
+        """Asks every machine that has the service: `name` or `name@*`. Returns when all have answered, or after `timeout`.
 
-        It always waits so long, since nobody knows how many will answer. An answer can be an `error`.
+        A machine that fails, is too slow or can't be reached is there with an `error`.
         """
         answers: List[Envelope] = self._ask(destination, data, headers, timeout, True)
         return answers
@@ -208,13 +208,13 @@ class Client:
             self._call(lambda engine, waiter: engine.core.flush_handled(deadline, waiter))
 
     def subscribe(self, filter: str, callback: Optional[Callable[[Message], Any]] = None, *, latest: bool = False,
-                  direct: bool = False, ahead: int = 0, wait_for_router: bool = False) -> Subscription:
+                  direct: bool = False, ahead: int = 0, wait_for_router: bool = True) -> Subscription:
         """Subscribes to topics. After the name, `*` in the filter matches one part, and a final `**` the rest.
 
         It yields new messages in order. With `latest`, it yields each topic's current value, and then always its
         newest, and `ahead` lets so many more be under way. `direct` gets them straight from the publishing machines.
         Returns when the router has the subscription, and raises its refusal.
-        With `wait_for_router`, it waits for the router as long as it takes, as serve() does.
+        It waits for the router as long as it takes, as serve() does.
         A `callback` gets the messages instead, one at a time, in threads of the client's own.
         Such a subscription lasts until it or the client is closed, and a later refusal goes to `on_error`.
         """
@@ -234,6 +234,7 @@ class Client:
         """
         thread = self._start()
         client = self._client
+        client._ending.has_run = True
         run_on_thread(self._loop_ended, Listener(lambda: self._on_thread(client.stop), lambda: self._on_thread(
             lambda: client._ending.log_jobs(client.engine()))))
         if self._can_join:
@@ -244,22 +245,31 @@ class Client:
 
         It can shorten a shutdown that has begun, but not prolong it. Without a `timeout`, the timeout of an
         earlier close() still applies. In a handler it returns at once.
+
+        It also waits for the outcomes of the messages that were sent, until `timeout`, or by default until none has
+        come for 30 s. It then raises the first failure that neither `on_error` nor a flush has taken.
+        After run(), or during another exception, it does neither.
         """
         if self._thread is None:
             self._client.begin_close(timeout)
         else:
-            self._on_thread(lambda: self._client.begin_close(timeout))
             in_plain_handler = self._lending is not None and self._lending.is_handler_thread()
-            if not in_plain_handler and threading.current_thread() is not self._thread:
+            waits = not in_plain_handler and threading.current_thread() is not self._thread
+            is_sender = waits and self._client._ending.is_sender()
+            self._on_thread(lambda: self._client.begin_close(timeout, is_sender))
+            if waits:
                 self._loop_ended.wait()
                 if self._can_join:
                     self._thread.join()
+                if is_sender and (engine := self._client._engine) and (failure := engine.take_untold()):
+                    raise failure
 
     def __enter__(self) -> "Client":
         return self
 
     def __exit__(self, kind: Optional[Type[BaseException]], error: Optional[BaseException],
                  trace: Optional[TracebackType]) -> None:
+        self._client._ending.unwinds = is_failure(error)
         self.close()
 
     def forked(self) -> None:

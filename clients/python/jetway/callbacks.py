@@ -22,8 +22,10 @@ class Callbacks:
     """A `function` is one that the engine can `run`, or None if the program has given none."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, run: Callable[[Any, Any], Awaitable[Any]],
-                 log: Callable[..., None]) -> None:
-        self._loop, self._run, self._log = loop, run, log
+                 log: Callable[..., None], on_idle: Callable[[], None]) -> None:
+        self._loop, self._run, self._log, self._on_idle = loop, run, log, on_idle
+        self.is_telling = False         # on_error has not had all failed messages
+        self._untaken: JetwayError | None = None  # the first one for which it has raised
         self._waiting: deque[list[Any]] = deque()  # a function, its argument, and how often to call it
         self._failures = Failures()     # while it has any, it is an argument in `_waiting`
         self._task: asyncio.Task[None] | None = None
@@ -45,6 +47,7 @@ class Callbacks:
             if not self._failures:
                 self._waiting.append([function, self._failures, 1])
             self._failures.add(failed.error, failed.messages)
+            self.is_telling = True
             self._start()
 
     def end(self, on_error: Any, then: Callable[[], None]) -> None:
@@ -59,6 +62,13 @@ class Callbacks:
         if task is not None:
             task.cancel()
 
+    def take_untaken(self) -> JetwayError | None:
+        error, self._untaken = self._untaken, None
+        return error or (self._failures.take() if self._failures else None)
+
+    def is_current(self) -> bool:
+        return asyncio.current_task() is self._task
+
     def _start(self) -> None:
         if self._task is None or self._task.done():
             self._task = start_task(self._loop, self._call_all())
@@ -66,9 +76,10 @@ class Callbacks:
     async def _call_all(self) -> None:
         while self._waiting:
             function, argument, count = self._waiting.popleft()
+            is_failure = argument is self._failures
             if count > 1:
                 self._waiting.appendleft([function, copy.copy(argument), count - 1])
-            elif argument is self._failures:
+            elif is_failure:
                 argument = self._failures.take()
                 if self._failures:
                     self._waiting.append([function, self._failures, 1])
@@ -77,4 +88,8 @@ class Callbacks:
             except Exception as error:
                 name = getattr(function.function, "__name__", "a callback")
                 self._log(logging.ERROR, f"callback {name}", f"{name} raised {type(error).__name__}", error)
+                self._untaken = self._untaken or (argument if is_failure else None)
         self._task = None
+        if self.is_telling:
+            self.is_telling = False
+            self._on_idle()

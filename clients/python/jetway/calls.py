@@ -13,6 +13,7 @@ from .holds import Hold
 from .messages import (AFTER_LENGTH, ANSWERS_KEY, DATA_KEY, ENVELOPE, HEADER, NIL, SETTLES, Envelope, JetwayError,
                        as_sent, from_send, not_run)
 from .records import ANSWER, GATHER, REQUEST, SEND, SERVE, SETTLE, Call, Origin, Service
+from .roll import Roll
 
 ANSWER_WAITS = 30.0         # seconds that an answer waits for the progress of a held asker, or for the router
 MOST_ANSWERS = 8 << 20      # bytes of answers that wait: then their handlers do
@@ -32,6 +33,7 @@ class Calls:
         self._progress_at = -FOREVER    # of any destination that is or was held
         self.writing: list[Call] = []   # taken last, and not yet with the operating system
         self.asked: dict[int, Call] = {}  # written requests that wait for their answer
+        self._rolls: dict[int, Roll] = {}  # of those that go to many
         self.count = 0                  # open calls of the program
         self.answer_bytes = 0           # of answers that wait to be written
         self.on_serve_ended: Callable[[Call], None] = lambda _: None  # before the router had the name
@@ -73,6 +75,21 @@ class Calls:
                 unsettled.unwatch(flush)
                 self.end(flush)
 
+    def awaits_outcomes(self) -> bool:
+        """Whether a message outside a pool has no outcome yet."""
+        return bool(self._connection.unsettled.awaited) or any(
+            call.mark and call.open for call in (*self.unwritten(), *self.writing))
+
+    def on_asked(self, number: Any, asked: list[str], absent: list[list[str]], *_: Any) -> None:
+        if type(number) is int and number in self.asked and self.asked[number].kind is GATHER:
+            self._rolls[number] = Roll(asked, absent)
+
+    def _end_gather(self, call: Call) -> None:
+        if (roll := self._rolls.get(call.number)) is not None:
+            call.result += roll.errors(call.destination)
+        self.unqueue(call)
+        self.end(call)
+
     def flags_of(self, call: Call) -> int:
         return SETTLES if call.mark else 0
 
@@ -96,8 +113,11 @@ class Calls:
         call = self.asked.get(number) if type(number) is int else None
         if call is None:
             return False
-        if call.kind is GATHER and not (envelope.error and envelope.source.startswith("router@")):
+        roll = self._rolls.get(call.number) if call.kind is GATHER else None
+        if roll or (call.kind is GATHER and not (envelope.error and envelope.source.startswith("router@"))):
             call.result.append(envelope)
+            if roll and roll.note(envelope):
+                self._end_gather(call)
         else:
             del self.asked[call.number]
             if envelope.error and call.result:  # other machines have answered
@@ -192,8 +212,7 @@ class Calls:
         elif waiting:
             self.fail(call, "overloaded", f"{call.destination} takes nothing at the moment")
         elif call.kind is GATHER:
-            self.unqueue(call)
-            self.end(call)
+            self._end_gather(call)
         else:
             self.fail(call, "timeout", f"no answer from {call.destination} in time")
 
@@ -265,6 +284,8 @@ class Calls:
     def end(self, call: Call) -> None:
         call.open = False
         call.data, call.batch = b"", None
+        if call.kind is GATHER:
+            self._rolls.pop(call.number, None)
         if call.kind is not ANSWER:
             self.count -= 1
             self._connection.events.append(call)

@@ -23,7 +23,7 @@ from .protocol import FOREVER, Call, Envelope, JetwayError, checked_headers
 from .publications import Publication, checked_name, end_of, publication_of
 from .pubsub import Subscription
 from .records import FLUSH
-from .shutdown import CLOSE_TIMEOUT, Latch, Shutdown, run_on_loop
+from .shutdown import CLOSE_TIMEOUT, Latch, Shutdown, is_failure, run_on_loop
 from .subscriber import Message
 from .tasks import start_task
 
@@ -109,7 +109,7 @@ class Client:
     def map(self, destination: str, items: Iterable[Any] | AsyncIterable[Any], *, ordered: bool = True,
             return_errors: bool = False, window: int = maps.WINDOW, headers: Optional[Dict[str, str]] = None,
             timeout: Optional[float] = None, retries: int = 0,
-            max_losses: int = LOSSES_MAX, avoid_failing: bool = False) -> AsyncGenerator[Any, None]:
+            max_losses: int = LOSSES_MAX, avoid_failing: bool = True) -> AsyncGenerator[Any, None]:
         """Runs the service's handler for each item, on all its workers, and yields the results in order.
 
         It reads `items` lazily, at most `window` ahead. Without `ordered`, it yields (index, result) as they finish.
@@ -117,7 +117,7 @@ class Client:
         lost runs again. `timeout` limits each wait without any worker. Leaving the loop cancels the rest.
         An item whose handler has failed runs again up to `retries` times, on another machine if one is working.
         An item fails with `link-lost` when it has lost `max_losses` workers.
-        With `avoid_failing`, other workers take over the failed items of a worker whose last five items have failed.
+        Other workers take over the failed items of a worker whose last five items have failed.
         """
         return maps.run(self.engine(), maps.Window(items, ordered, return_errors, window),
                         maps.checked_service(destination), trace.outgoing(headers), timeout,
@@ -125,9 +125,9 @@ class Client:
 
     async def request_all(self, destination: str, data: Any = None, *, headers: Optional[Headers] = None,
                           timeout: Optional[float] = None) -> List[Envelope]:
-        """Asks every machine that has the service: `name@*`. Returns the answers that came within `timeout`.
+        """Asks every machine that has the service: `name` or `name@*`. Returns when all have answered, or after `timeout`.
 
-        It always waits so long, since nobody knows how many will answer. An answer can be an `error`.
+        A machine that fails, is too slow or can't be reached is there with an `error`.
         """
         engine = self.engine()
         waiter = engine.loop.create_future()
@@ -216,13 +216,13 @@ class Client:
             await self._end(engine.core.flush_handled(deadline, waiter), waiter)
 
     def subscribe(self, filter: str, callback: Optional[Callable[[Message], Any]] = None, *, latest: bool = False,
-                  direct: bool = False, ahead: int = 0, wait_for_router: bool = False) -> Subscription:
+                  direct: bool = False, ahead: int = 0, wait_for_router: bool = True) -> Subscription:
         """Subscribes to topics. After the name, `*` in the filter matches one part, and a final `**` the rest.
 
         It yields new messages in order. With `latest`, it yields each topic's current value, and then always its
         newest, and `ahead` lets so many more be under way. `direct` gets them straight from the publishing machines.
         The subscription begins at once. Await the result to know that the router has it.
-        With `wait_for_router`, that waits for the router as long as it takes, as serve() does.
+        That waits for the router as long as it takes, as serve() does.
         A `callback` gets the messages instead, one at a time, on the loop if it is an `async def`, and otherwise in a thread.
         Such a subscription lasts until it or the client is closed, and a later refusal goes to `on_error`.
         """
@@ -240,6 +240,7 @@ class Client:
         After a signal it finishes all jobs, within `shutdown_timeout`. A second signal gives them up, and a third one
         ends at once.
         """
+        self._ending.has_run = True
         await run_on_loop(self.engine(), self.stop, self._ending)
 
     async def close(self, timeout: float = CLOSE_TIMEOUT) -> None:
@@ -247,16 +248,26 @@ class Client:
 
         It can shorten a shutdown that has begun, but not prolong it. Without a `timeout`, the timeout of an
         earlier close() still applies. In a handler it returns at once.
+
+        It also waits for the outcomes of the messages that were sent, until `timeout`, or by default until none has
+        come for 30 s. It then raises the first failure that neither `on_error` nor a flush has taken.
+        After run(), or during another exception, it does neither.
         """
-        self.begin_close(timeout)
-        if self._engine is not None and not self._engine.is_in_handler():
-            await asyncio.shield(self._engine.ended)
+        engine = self._engine
+        waits = engine is not None and not engine.is_in_handler()
+        is_sender = waits and self._ending.is_sender()
+        self.begin_close(timeout, is_sender)
+        if engine is not None and waits:
+            await asyncio.shield(engine.ended)
+            if is_sender and (failure := engine.take_untold()):
+                raise failure
 
     async def __aenter__(self: _Self) -> _Self:
         return self
 
     async def __aexit__(self, kind: Optional[Type[BaseException]], error: Optional[BaseException],
                         trace: Optional[TracebackType]) -> None:
+        self._ending.unwinds = is_failure(error)
         await self.close()
 
     if not TYPE_CHECKING:  # a type checker shall find the mistake by itself
@@ -268,10 +279,10 @@ class Client:
 
     # Below: what `jetway.blocking` uses, too.
 
-    def begin_close(self, timeout: float) -> None:
+    def begin_close(self, timeout: float, is_sender: bool = False) -> None:
         """Begins to close. It is over when the engine has `ended`."""
         self.closed = True
-        self._ending.close(self._engine, timeout)
+        self._ending.close(self._engine, timeout, is_sender)
 
     def stop(self) -> None:
         """A signal came: begins the shutdown, or hurries it."""

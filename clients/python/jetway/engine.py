@@ -77,7 +77,9 @@ class Engine:
         self.core.is_needed = lambda: bool(self._in_callback)
         self._latest: Optional[Service] = None  # whose handler began last
         self._beat: Optional[asyncio.TimerHandle] = None  # while handlers work: finds out whether the loop does, too
-        self._callbacks = Callbacks(self.loop, self._run, self._log)
+        self._callbacks = Callbacks(self.loop, self._run, self._log, self._go_on_closing)
+        self.core.is_telling = lambda: self._on_error is not None and (
+            self._callbacks.is_telling or any(type(event) is Failed for event in self.core.events))
 
         self._stream: Optional[_Stream] = None
         self._where = ""                # the router's address
@@ -483,13 +485,18 @@ class Engine:
         return None
 
     def is_in_handler(self) -> bool:
-        return asyncio.current_task() in self._tasks.values() or asyncio.current_task() in self._in_callback
+        task = asyncio.current_task()
+        return task in self._tasks.values() or task in self._in_callback or self._callbacks.is_current()
+
+    def take_untold(self) -> Optional[JetwayError]:
+        """The first failure of a message that neither on_error nor a flush has taken."""
+        return self._callbacks.take_untaken() if self._on_error else self.core.unsettled.take_unheard()
 
     def _error_of(self, job: Job, error: BaseException) -> JetwayError:
         if isinstance(error, JetwayError):
             if is_one_way(job.envelope) and job in job.service.running:
                 self._log(logging.ERROR, f"unreceived {job.service.name}",
-                          f"the handler of {job.service.name} failed, and nobody gets its error: "
+                          f"the handler of {job.service.name} failed: "
                           "{code}: {message}".format_map(error_fields(error)))
             return error
         is_given_up = job not in job.service.running or self.is_inherited
@@ -568,6 +575,9 @@ class Engine:
     def end_delivery(self, task: asyncio.Task[None]) -> None:
         """Lets a shutdown go on that has waited for the callback."""
         self.deliveries.discard(task)
+        self._go_on_closing()
+
+    def _go_on_closing(self) -> None:
         if not (self._is_ending or self.is_inherited):
             self.take_back()
             self.core.tick(time.monotonic())

@@ -15,11 +15,13 @@ READ_REPORTS_MAX = 64   # SETTLED frames, after which the router hears that they
 FATES_KEPT = 64
 IDLE_FLOW_TIME = 120.0
 FLOWS_MAX = 8192
+ALL = (1 << 32) - 1     # messages of a flow
 SHARED, HAIRPINS, MESSAGES = 1, 2, 4
 
 
 class Flow:
-    __slots__ = ("begun", "fates", "marks", "name", "received", "reported", "running", "unfinished", "used_at")
+    __slots__ = ("begun", "fates", "is_recalled", "marks", "name", "received", "reported", "running", "unfinished",
+                 "used_at")
 
     def __init__(self, name: str) -> None:
         self.name = name
@@ -28,6 +30,7 @@ class Flow:
         self.fates: list[list[Any]] = []
         self.reported = 0               # how many of the fates this connection has had
         self.used_at = 0.0
+        self.is_recalled = False        # so its further messages are released already
 
 
 class Place(NamedTuple):
@@ -101,6 +104,8 @@ class Flows:
         flow.running.pop(number, None)
         flow.unfinished -= 1
         self._changed[flow], self.has_news = None, True
+        if number == 1:  # the sender of a single message waits for it
+            self.is_due = self.is_connected
         if not kind:
             return
         last = flow.fates[-1] if len(flow.fates) > flow.reported else [0, 0, 0, None]
@@ -108,6 +113,18 @@ class Flows:
             last[1] = number + 1 - last[0]  # a program releases only at its end, and then all that follows
         else:
             flow.fates.append([number, 1, kind, error])
+
+    def recall(self, name: str, number: int, *_: Any) -> Place | None:
+        """Releases a flow's messages from this number on. Returns the first that must leave its backlog."""
+        if (flow := self._by_name.get(name)) is None:
+            return None
+        self._changed[flow], self.is_due = None, True
+        number = max(number, flow.begun + 1)
+        if number > flow.received:
+            return None
+        flow.fates.append([number, ALL, RELEASED, None])
+        flow.is_recalled = True
+        return Place(flow, number)
 
     def lose_answer(self, name: str, number: int, why: str) -> bool:
         """Fails a hairpin that has finished. Returns false if its flow is forgotten."""
@@ -120,7 +137,7 @@ class Flows:
         self._read += 1
         self.is_due = self.is_due or self._read - self._read_reported >= READ_REPORTS_MAX
 
-    def report(self, now: float, is_closing: bool = False) -> dict[str, Any]:
+    def report(self, now: float) -> dict[str, Any]:
         """The body of PROGRESS. written() must follow."""
         flows = list(self._by_name.values() if self._is_whole else self._changed)
         body: dict[str, Any] = {"flows": [
@@ -133,7 +150,7 @@ class Flows:
             by_pace = int(self._begun * min(4.0, AHEAD_TIME / max(now - self.reported_at, 1e-6)))
             self._ahead = max(1, min(by_pace, AHEAD_MAX if any(one.unfinished for one in flows) else IDLE_AHEAD_MAX))
             self._begun, self.reported_at, self.holds = 0, now, True
-        body.update(ahead=self._ahead, read=self._read, whole=self._is_whole, closing=is_closing)
+        body.update(ahead=self._ahead, read=self._read, whole=self._is_whole)
         self._read_reported = self._read
         self._changed.clear()
         self.is_due = self.has_news = self._is_whole = False

@@ -16,7 +16,7 @@ from .cancellation import Cancellation
 
 (HELLO, ENVELOPE, ANNOUNCE, ACK, PING, PONG, ATTACH, DETACH, HOLD, RESUME, GOODBYE, STREAM, DATA, END) = range(1, 15)
 CANCEL, VALUE, WORK, RETURN, BACKLOG, DISCARD, TOPIC, RENEW = 18, 19, 20, 21, 23, 24, 25, 26
-SETTLED, FLOW, PROGRESS = 27, 28, 29
+SETTLED, FLOW, PROGRESS, RECALL, ASKED = 27, 28, 29, 30, 31
 POSSIBLE_DUPLICATE, SETTLES = 4, 128  # flags
 
 HEADER = struct.Struct(">IBBBB")  # length, kind, flags, hops, size of the pin

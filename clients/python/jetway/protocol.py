@@ -26,10 +26,11 @@ import msgpack
 from .batches import SendBatch
 from .calls import ANSWER_WAITS, Calls
 from .connection import FOREVER, Cancelled, Connected, Connection, Failed, GiveUp, HangUp, Note, Problem
-from .messages import (ACK, BACKLOG, CALL_KEY, CANCEL, DETACH, ENVELOPE, FLOW, GOODBYE, HELLO, HOLD, MAX_FRAME, NIL,
-                       PING, PONG, PROGRESS, RENEW, RESUME, RETURN, SETTLED, SETTLES, TOPIC, WORK, Envelope,
+from .messages import (ACK, ASKED, BACKLOG, CALL_KEY, CANCEL, DETACH, ENVELOPE, FLOW, GOODBYE, HELLO, HOLD, MAX_FRAME, NIL,
+                       PING, PONG, PROGRESS, RECALL, RENEW, RESUME, RETURN, SETTLED, SETTLES, TOPIC, WORK, Envelope,
                        FrameReader, JetwayError, Reply, UnreadableData, cancellation_of, frame, pack_data,
                        read_bare_envelope, read_envelope, unpack)
+from .outcome_wait import OutcomeWait
 from .records import ANSWER, GATHER, OF_TOPICS, REQUEST, SEND, SETTLE, Call, Job, Service, as_message
 from .restart import REDIAL_PAUSE, RESTART_WAITS, envelope_in
 from .services import Services, checked_headers
@@ -103,6 +104,8 @@ class Protocol(Connection):
         self._next_word = 0.0           # when the log may say again that there is no router
 
         self._draining = False
+        self._outcomes = OutcomeWait(self)
+        self.is_telling: Callable[[], bool] = lambda: False  # on_error has failures, which it may send again
         self.is_needed: Callable[[], bool] = lambda: False  # by the handlers of other clients, while it drains
         self._detached = b""            # the PING that follows the DETACHs
         self._drain_ends = FOREVER
@@ -113,6 +116,8 @@ class Protocol(Connection):
     def request(self, destination: str, data: Any, headers: Optional[Dict[str, str]], now: float, deadline: float,
                 waiter: Any = None, gather: bool = False, ticket: str = "") -> Call:
         """Asks. The result is the answer's envelope, or with `gather` the list of all that came by the deadline."""
+        if gather and isinstance(destination, str) and "@" not in destination:
+            destination += "@*"
         number = next(self.numbers)
         fields: Dict[str, Any] = {"destination": destination, "id": number, CALL_KEY: self.key_offset + number}
         if ticket:
@@ -245,6 +250,16 @@ class Protocol(Connection):
         if self._services.finish(job, now, data, error) and self._draining:
             self._proceed(now)
 
+    def await_outcomes(self, now: float, timeout: float | None) -> None:
+        """Call it before close(), which then also waits for the outcomes of the messages. See OutcomeWait."""
+        self._outcomes.begin(now, timeout)
+        self._plain = None  # later messages must have a later mark
+        if self._network and self.unsettled:  # as in flush_handled()
+            self.flows.is_due = self.flows.is_connected
+
+    def limit_outcomes(self, until: float) -> None:
+        self._outcomes.shorten(until)
+
     def close(self, now: float, timeout: float) -> None:
         """Detaches all names, handles what is here, and says GOODBYE. `closed` is True when all is over.
 
@@ -345,7 +360,8 @@ class Protocol(Connection):
         self._reader = FrameReader(has_views=True)
         self._heard = now
         hello: Dict[str, Any] = {"protocol": [1], "role": "service", "services": [], "calls": True, "backlog": True,
-                                 "topics": True, "flows": True, "session": self.session.id, "program": _program()}
+                                 "topics": True, "flows": True, "outcomes": True, "session": self.session.id,
+                                 "program": _program()}
         if self._token:
             hello["token"] = self._token
         self.control = [frame(HELLO, self.pack(hello))]
@@ -469,8 +485,8 @@ class Protocol(Connection):
                 self.goodbye = "taken"
                 self._calls.give_up_held_answers()
                 self._report_discards()
-                if self.flows.has_news or self.unsettled:
-                    self.queue_frame(PROGRESS, self.flows.report(now, is_closing=True))
+                if self.flows.has_news:
+                    self.queue_frame(PROGRESS, self.flows.report(now))
                 parts += self.control
                 parts.append(frame(GOODBYE, self.pack({"code": "shutdown", "message": "the client ends"})))
         return parts[0] if len(parts) == 1 else b"".join(parts)
@@ -598,6 +614,10 @@ class Protocol(Connection):
     def _session_frame(self, kind: int, body: bytes, now: float) -> None:
         if kind == WORK:
             self._services.send_work(now, asked=True)
+        elif kind == RECALL and (first := self.flows.recall(*unpack(body))):
+            self._services.give_back(first)
+        elif kind == ASKED:
+            self._calls.on_asked(*unpack(body))
         elif kind == ACK and not self.restart.is_under_way:
             self.restart.is_under_way = True
             self.topics.hold()
@@ -721,6 +741,8 @@ class Protocol(Connection):
             return
         if not self.out_of_time and self.is_needed():
             return
+        if self._outcomes.has_time(now) and (self._calls.awaits_outcomes() or self.is_telling()):
+            return
         if not self.out_of_time and self.topics.awaits_router and now < self._kept_until:
             if self._kept_until == self._drain_ends == FOREVER:
                 self._kept_until = now + ROUTER_WAITS
@@ -744,3 +766,7 @@ class Protocol(Connection):
         self._calls.close()
         if self.goodbye != "taken":
             self.unsettled.fail_all("the client was closed while its router was away")
+        elif count := self.unsettled.awaited:
+            messages = "1 message, which stays" if count == 1 else f"{count} messages, which stay"
+            self.note("warning", "unsettled",
+                      f"the client ends without the outcome of {messages} with the router and can still run")

@@ -52,12 +52,7 @@ def _confirming(subscriber: Subscriber, timeout: float) -> Begin:
 def _awaiting(subscriber: Subscriber) -> Generator[None, None, None]:
     """Surrounds the wait for the router's confirmation, and raises the refusal."""
     subscriber.is_awaited = True
-    try:
-        yield
-    except JetwayError as error:
-        if error.code != "no-router":
-            raise
-        raise JetwayError(error.code, f"{error.message}. To wait for the router, pass wait_for_router=True") from None
+    yield
     if subscriber.error is not None:
         raise subscriber.error
     subscriber.is_awaited = False

@@ -89,8 +89,8 @@ class Job:
 
 
 def as_message(call: Call) -> Call:
-    """Lets the router settle a call of the kind SEND. An event has no known receiver."""
-    call.mark = 0 if str(call.destination).endswith("*") else call.number
+    """Lets the router settle a call of the kind SEND."""
+    call.mark = call.number
     return call
 
 

@@ -127,6 +127,8 @@ class Services:
         is_bare = is_bare or (envelope.id is None and not envelope.reply_to and trace_of(envelope) is None and
                               cancellation_of(envelope).deadline is None and not hasattr(envelope, "_ticket"))
         if place is not None:
+            if place.flow.is_recalled:
+                return self._on_given_back(place, 1)
             place.flow.marks |= MESSAGES if is_bare or is_one_way(envelope) else HAIRPINS
         if envelope.error is not None and envelope.in_reply_to is None and envelope.source.startswith("router@"):
             self._connection.events.append(Problem(envelope.error))  # it is about an answer, and not for a handler
@@ -257,6 +259,20 @@ class Services:
                     service.waiting.remove(job)
                     self.inbox -= job.size
                     self._refuse(job, now, "cancelled", "it has not started")
+
+    def give_back(self, first: Place) -> None:
+        """Drops this waiting message and the later ones of its flow, which another instance gets."""
+        for service in self.by_name.values():
+            waiting = service.waiting
+            count, size = waiting.count, waiting.size
+            waiting.remove_if(lambda job: job.place is not None and job.place.flow is first.flow and
+                              job.place.number >= first.number)
+            self.inbox -= size - waiting.size
+            self._on_given_back(first, count - waiting.count)
+
+    def _on_given_back(self, place: Place, count: int) -> None:
+        place.flow.unfinished -= count
+        self.handled += count
 
     def give_up_jobs(self, now: float) -> None:
         for line, text in enumerate(self.progress(now).giving_up_warnings()):

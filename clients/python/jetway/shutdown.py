@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 import threading
 import time
 from collections.abc import Callable, Generator
@@ -18,6 +19,10 @@ class _DefaultTimeout(float):
 
 CLOSE_TIMEOUT: float = _DefaultTimeout(8.0)
 _in_run: list[Engine] = []  # those of the clients for asyncio
+
+
+def is_failure(error: BaseException | None) -> bool:
+    return error is not None and not (isinstance(error, SystemExit) and not error.code)
 
 
 class Latch:
@@ -70,9 +75,23 @@ class Shutdown:
         self._signals = 0
         self._was_closed = False
         self._is_logged = False
+        self.has_run = False
+        self.unwinds: bool | None = None  # `with` knows whether an exception has ended its block
+        self._outer_error = id(sys.exc_info()[1])  # the program may make the client in an `except` block
 
-    def close(self, engine: Engine | None, timeout: float) -> None:
+    def is_sender(self) -> bool:
+        """Whether a close() on this thread waits for the outcomes of messages, and raises a failure."""
+        error = sys.exc_info()[1]
+        unwinds = is_failure(error) and id(error) != self._outer_error if self.unwinds is None else self.unwinds
+        return not (self.has_run or unwinds)
+
+    def close(self, engine: Engine | None, timeout: float, is_sender: bool = False) -> None:
         """The default timeout, which `with` uses, leaves that of an earlier close() in force."""
+        if engine is not None and is_sender and not self._was_closed:
+            engine.take_back()
+            engine.core.await_outcomes(time.monotonic(), None if timeout is CLOSE_TIMEOUT else timeout)
+        elif engine is not None and timeout is not CLOSE_TIMEOUT:
+            engine.core.limit_outcomes(time.monotonic() + timeout)
         if not (self._was_closed and timeout is CLOSE_TIMEOUT):
             self._was_closed = True
             self._begin(engine, timeout)

@@ -11,7 +11,7 @@ from typing import Any
 from .messages import FAILED_ENVELOPES, Envelope, JetwayError, error_in, unpack
 from .records import Call
 
-HANDLED, RAISED, FAILED, REFUSED, RELEASED = range(5)  # the kinds of fates
+HANDLED, RAISED, FAILED, REFUSED, RELEASED, DOUBTED, QUEUED = range(7)  # the kinds of fates
 KEPT_SIZE_MAX = 32 << 20
 KEPT_OVERHEAD = 64
 GROUPS_MAX = 1000
@@ -82,14 +82,22 @@ class Unsettled:
     def __init__(self, on_failed: Callable[[JetwayError, list[Kept]], None]) -> None:
         self.earlier = 0                # envelopes that the earlier connections of the session have brought
         self.flushes: list[Call] = []   # each waits for the messages before it
+        self.outcomes = 0               # grows with each report, except for the failures from `closing_mark` on
+        self.closing_mark = 1 << 64     # or else an on_error that resends would keep close() waiting for ever
         self._on_failed = on_failed
         self._kept: dict[int, Kept] = {}
+        self._queued: set[int] = set()  # the numbers of those that a pool has
         self._size = 0
         self._has_data_from = 0
         self._unheard: JetwayError | None = None  # the first failure that no flush has raised
 
     def __bool__(self) -> bool:
         return bool(self._kept)
+
+    @property
+    def awaited(self) -> int:
+        """For how many of them close() waits."""
+        return len(self._kept) - len(self._queued)
 
     def begin_connection(self, earlier: int) -> None:
         if not earlier:
@@ -118,6 +126,8 @@ class Unsettled:
         numbers = range(first, end) if end - first <= len(kept) else [one for one in kept if first <= one < end]
         taken = [message for number in numbers if (message := kept.pop(number, None)) is not None]
         self._size -= sum([len(data) for _, data in taken])
+        if self._queued:
+            self._queued.difference_update(numbers)
         return taken
 
     def forget_beyond(self, count: int) -> None:
@@ -126,7 +136,10 @@ class Unsettled:
 
     def settle(self, fates: Any) -> None:
         for first, count, kind, fields, *_ in fates:
-            messages = self.take(first, first + count)
+            if kind == QUEUED:
+                self._queued.update(number for number in range(first, first + count) if number in self._kept)
+            messages = self.take(first, first + count) if kind != QUEUED else []
+            self.outcomes += kind in (HANDLED, QUEUED) or any(call.mark < self.closing_mark for call, _ in messages)
             if kind != HANDLED and messages:
                 self._fail(error_in(fields, "router@"), messages, kind != RAISED)
 
@@ -153,8 +166,12 @@ class Unsettled:
         if not flushes:
             self._unheard = self._unheard or error
 
+    def take_unheard(self) -> JetwayError | None:
+        error, self._unheard = self._unheard, None
+        return error
+
     def watch(self, flush: Call) -> None:
-        flush.result, self._unheard = self._unheard, None
+        flush.result = self.take_unheard()
         self.flushes.append(flush)
 
     def unwatch(self, flush: Call) -> None:

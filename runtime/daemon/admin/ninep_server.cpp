@@ -183,9 +183,14 @@ NinepServer::~NinepServer() {
 
 // A file that was closed can't show an error. This router has logged its own refusals already.
 void NinepServer::on_envelope(const envelope::EnvelopeView& view) {
-    if (!asks_.on_envelope(view) && view.source.starts_with("router@") && !view.error.empty()) {
-        const envelope::ErrorFields error = envelope::read_error(view.error);
-        if (error.at != carriers_.router().options().machine && error.code != "cancelled") {
+    if (!asks_.on_envelope(view) && !view.error.empty()) {
+        envelope::ErrorFields error = envelope::read_error(view.error);
+        if (!view.source.starts_with("router@")) {
+            error.destination = view.source;
+            error.at = envelope::split_address(view.source).machine;
+        }
+        if ((error.at != carriers_.router().options().machine || error.has_begun) &&
+            error.code != "cancelled") {
             carriers_.router().log_unreceived(error, "svc", carriers_.loop().now());
         }
     }

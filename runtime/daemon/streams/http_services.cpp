@@ -88,6 +88,8 @@ std::optional<NotTaken> HttpServices::take(const router::Transit& transit,
                  std::string(envelope::find_header(envelope.headers, tracing::header_name)),
              .unanswered_source =
                  std::string(!wants_answer || envelope.reply_to == "echo" ? envelope.source : ""),
+             .report_to = transit.delivery.report_to,
+             .answers_sender = wants_answer && envelope.answer_to() == envelope.source,
              .id = envelope::call_id(transit.body, envelope),
              .is_duplicate = (transit.flags & envelope::flag::possible_duplicate) != 0});
     owners_.take(owner);
@@ -171,8 +173,23 @@ void HttpServices::answer(std::uint64_t number, const base::Result<base::Bytes>&
              .answer_to = {},
              .code = answer.error().code,
              .message = answer.error().detail,
-             .notifies = true},
+             .notifies = !call.report_to.is_set()},
             carriers_.loop().now());
+    }
+    // A hairpin that has succeeded shares the fate of its answer.
+    router::ReportTo report_to;
+    if (answer && call.report_to.is_set() && !call.answer_to.empty()) {
+        report_to = {call.report_to.party, 0, router::ReportTo::Kind::answer};
+    } else if (call.report_to.is_set()) {
+        using enum envelope::Fate::Kind;
+        envelope::Fate fate;
+        if (!answer) {
+            fate.kind = call.answers_sender ? raised : failed;
+            fate.error =
+                envelope::shared_error({answer.error().code, answer.error().detail,
+                                        carriers_.router().options().machine, call.service});
+        }
+        carriers_.router().settle(call.report_to, fate, carriers_.loop().now());
     }
     if (!call.answer_to.empty()) {
         const std::string machine =
@@ -211,7 +228,7 @@ void HttpServices::answer(std::uint64_t number, const base::Result<base::Bytes>&
         } else {
             fields.error = &error;
         }
-        carriers_.router().originate(fields, carriers_.loop().now());
+        carriers_.router().originate(fields, carriers_.loop().now(), report_to);
     }
     ended_.push_back(std::move(call));  // its HttpCall may be the caller
     timer_.set(carriers_.loop().now());

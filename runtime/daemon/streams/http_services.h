@@ -43,6 +43,8 @@ private:
         base::Duration timeout{};
         std::string traceparent{};  // the answer carries it on
         std::string unanswered_source{};  // hears of a failure that no answer tells of
+        router::ReportTo report_to{};
+        bool answers_sender = false;
         std::string id{};
         bool is_duplicate = false;
         std::string at{};  // the machine of the instance

@@ -224,7 +224,7 @@ bool QueuedConnections::holds_query(Waiting& one) {
     constexpr base::Duration wait_min = std::chrono::seconds(6);
     const router::ServiceEntry* service = service_of(one.pool());
     const services::Policy* pool = pool_of(one.pool());
-    if (pool == nullptr || !pool->has_direct_queries || !one.is_query() ||
+    if (pool == nullptr || !pool->has_direct_queries() || !one.is_query() ||
         (service != nullptr && std::ranges::any_of(service->offers, &router::Offer::up))) {
         return false;
     }

@@ -8,3 +8,7 @@ set_target_properties(jetway-numbered PROPERTIES UNITY_BUILD OFF)
 # The C++ receiver of tests/system/clients/test_backlog.py.
 jetway_client_program(jetway-stage ../../fixtures/backlog/stage.cpp)
 jetway_client_for_tests(jetway-stage)
+
+# The C++ sender of tests/system/clients/test_success.py.
+jetway_client_program(jetway-sender ../../fixtures/backlog/sender.cpp)
+jetway_client_for_tests(jetway-sender)

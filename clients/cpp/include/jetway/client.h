@@ -42,6 +42,7 @@ public:
     Client(const Client&) = delete;
     Client& operator=(const Client&) = delete;
 
+    // Does what close() does, but only logs a failure.
     ~Client();
 
     // Makes this program an instance of the service `name`. Returns when the router has the name, however long it
@@ -87,13 +88,13 @@ public:
     Stream stream(const std::string& destination, const Value& data = {}, Duration timeout = {},
                   const Headers& headers = {});
 
-    // Asks every machine that has the service: `name@*`. Waits for the whole `timeout`, since nobody knows how many
-    // will answer, and returns the answers that have come. Some can have an `error`.
+    // Asks every machine that has the service: `name` or `name@*`. Returns when all have answered, or after
+    // `timeout`. A machine that fails, is too slow or can't be reached is there with an `error`.
     std::vector<Envelope> request_all(const std::string& destination, const Value& data = {},
                                       Duration timeout = {}, const Headers& headers = {});
 
-    // Sends without an answer. Returns when the operating system has the bytes; whether they arrive is unknown. If
-    // that matters, use request(). With `reply_to`, the answer goes to that service, with `id` to know it by.
+    // Sends without an answer. Returns when the operating system has the bytes. A later failure goes
+    // to Options::on_error. With `reply_to`, the answer goes to that service, with `id` to know it by.
     void send(const std::string& destination, const Value& data = {},
               const std::string& reply_to = {}, const Value& id = {}, const Headers& headers = {});
 
@@ -119,8 +120,8 @@ public:
     void flush_handled(Duration timeout = {});
 
     // Subscribes to topics. After the name, `*` matches one part, and a final `**` the rest. Returns when the
-    // router has the subscription, and throws JetwayError if it refuses. Without a router, it throws `no-router`
-    // after Options::timeout. With `wait_for_router`, it waits until one comes or the shutdown begins.
+    // router has the subscription, and throws JetwayError if it refuses. Without a router, it waits until one
+    // comes or the shutdown begins.
     //
     // With a `callback`, run() or process() calls it with each message, one at a time, while the Subscription
     // lives. If the router ends such a subscription, Options::on_error gets the reason.
@@ -148,6 +149,10 @@ public:
     // Detaches all services, finishes what has come for them, and says goodbye to the router. After `timeout` it
     // refuses what is left. Calls handlers itself, unless another thread is in run().
     // The default timeout doesn't shorten that of an earlier close().
+    //
+    // It also waits for the outcomes of the messages that were sent, until `timeout`, or by default until none
+    // has come for 30 s. It then throws the first failure that neither Options::on_error nor a flush has taken.
+    // After run(), in a handler, or while an exception unwinds the stack, it does neither.
     void close(Duration timeout = detail::usual_drain);
 
     // True once a signal or close() has begun the shutdown. An endless handler should then return.

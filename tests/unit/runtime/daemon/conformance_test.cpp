@@ -264,7 +264,8 @@ TEST_CASE("what a peer sent before it ended well is delivered") {
 TEST_CASE("a peer that vanishes takes its services with it") {
     for (const Carrier& carrier : carriers) {
         CAPTURE(carrier.name);
-        TestRouter tested(carrier);
+        TestRouter tested(carrier,
+                          [](config::MachineConfig& machine) { machine.router.wait = {}; });
         Speaker asker(tested, tested.services(), {});
         auto brittle = std::make_unique<Speaker>(tested, tested.services(),
                                                  std::vector<std::string>{"brittle"});

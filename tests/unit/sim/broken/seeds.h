@@ -27,9 +27,10 @@ inline std::string first_violation(std::uint64_t seeds, const std::string& words
     return {};
 }
 
-inline bool finds_in_delivery(const std::string& words) {
+inline bool finds_in_delivery(const std::string& words,
+                              decltype(&run_broken_delivery) run = run_broken_delivery) {
     for (std::uint64_t seed = 1; seed <= 1'000; ++seed) {
-        if (run_broken_delivery(seed).violation.find(words) != std::string::npos) {
+        if (run(seed, false).violation.find(words) != std::string::npos) {
             MESSAGE("found with seed " << seed);
             return true;
         }

@@ -104,6 +104,32 @@ public:
         }
     }
 
+    // Removes this message and the later ones of its flow.
+    void remove_from(const Place& first) {
+        const auto sift = [&](std::deque<Waiting>& all) {
+            std::deque<Waiting> kept;
+            for (Waiting& one : all) {
+                Incoming& incoming = one.incoming;
+                if (incoming.place.flow != first.flow ||
+                    incoming.place.number + incoming.followers.count < first.number) {
+                    kept.push_back(std::move(one));
+                    continue;
+                }
+                while (incoming.place.number < first.number) {
+                    kept.push_back({incoming.shift(), one.since});
+                }
+                size_ -= 1 + incoming.followers.count;
+                bytes_ -= incoming.size() + incoming.followers.bytes;
+            }
+            all = std::move(kept);
+        };
+        sift(queue_);
+        for (auto one = aside_.begin(); one != aside_.end();) {
+            sift(one->second);
+            one = one->second.empty() ? aside_.erase(one) : std::next(one);
+        }
+    }
+
     Time oldest() const {
         Time since = queue_.empty() ? Time::max() : queue_.front().since;
         for (const auto& source : aside_) {

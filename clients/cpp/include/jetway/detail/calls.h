@@ -15,6 +15,7 @@
 
 #include "jetway/detail/batch.h"
 #include "jetway/detail/holds.h"
+#include "jetway/detail/roll.h"
 #include "jetway/detail/unconfirmed.h"
 #include "jetway/detail/unsettled.h"
 
@@ -60,9 +61,8 @@ public:
         const std::uint64_t id = next_id_++;
         Entry& entry = calls_[id];
         entry.call = std::move(call);
-        const std::string& to = entry.call.destination;  // an event has no known receiver
         entry.call.is_message =
-            entry.call.kind == Call::Kind::send && !to.empty() && to.back() != '*';
+            entry.call.kind == Call::Kind::send && !entry.call.destination.empty();
         entry.size = sizeof entry + entry.call.rest.size() +
                      (entry.is_answer() ? pack(entry.call.in_reply_to).size() : 0);
         entry.deadline = now + entry.call.timeout;
@@ -234,6 +234,12 @@ public:
                std::none_of(calls_.begin(), calls_.lower_bound(id),
                             [](const auto& one) { return one.second.call.is_message; });
     }
+    // True while a message outside a pool has no outcome.
+    bool awaits_outcomes() const {
+        return unsettled_.awaited(1) > 0 ||
+               std::any_of(calls_.begin(), calls_.end(),
+                           [](const auto& one) { return one.second.call.is_message; });
+    }
     Unsettled& unsettled() { return unsettled_; }
     // True if so much was written since the last PING that it is time for another one.
     bool wants_confirmation() const {
@@ -347,18 +353,30 @@ public:
         if (found == calls_.end() || !found->second.call.asks()) {
             return true;  // too late: nobody waits for it any more
         }
-        if (found->second.call.each) {
-            found->second.call.each(std::move(answer));
-            return true;
-        }
         if (found->second.call.kind == Call::Kind::gather) {
-            found->second.answers.push_back(std::move(answer));
+            Roll& roll = found->second.roll;
+            const bool is_last = roll.note(answer);
+            collect(found->second, std::move(answer));
+            if (is_last) {
+                end_gather(id);
+            }
             return true;
         }
         Outcome outcome;
         outcome.answers.push_back(std::move(answer));
         finish(id, std::move(outcome));
         return true;
+    }
+
+    // Takes the body of ASKED.
+    void on_asked(const Value& body) {
+        const auto fields = body.as<Value::Array>();
+        const auto* id = fields.at(0).get_if<std::int64_t>();
+        const auto found =
+            id != nullptr ? calls_.find(static_cast<std::uint64_t>(*id)) : calls_.end();
+        if (found != calls_.end() && found->second.call.kind == Call::Kind::gather) {
+            found->second.roll.begin(fields.at(1), fields.at(2));
+        }
     }
 
     // Ends the calls whose time is over.
@@ -371,9 +389,7 @@ public:
                 deadlines_.erase(deadlines_.begin());
                 deadlines_.emplace(entry.deadline = renewed, id);
             } else if (entry.step == Step::written && entry.call.kind == Call::Kind::gather) {
-                Outcome outcome;
-                outcome.answers = std::move(entry.answers);
-                finish(id, std::move(outcome));
+                end_gather(id);
             } else {
                 fail(id, why_late(entry));
             }
@@ -415,7 +431,20 @@ private:
         std::size_t begins = 0;    // where its frame begins in the output
         std::uint64_t number = 0;  // on its connection
         std::vector<Incoming> answers;
+        Roll roll;
     };
+
+    static void collect(Entry& gather, Incoming answer) {
+        gather.call.each ? gather.call.each(std::move(answer))
+                         : gather.answers.push_back(std::move(answer));
+    }
+    void end_gather(std::uint64_t id) {
+        Entry& gather = calls_.at(id);
+        for (Incoming& error : gather.roll.errors(gather.call.destination, id)) {
+            collect(gather, std::move(error));
+        }
+        finish(id, {std::move(gather.answers), {}});
+    }
 
     void keep(std::uint64_t id, Entry& entry) {
         Call& call = entry.call;

@@ -97,7 +97,7 @@ JETWAY_INLINE Client::~Client() {
         engine_->is_foreign()) {  // its thread and its connection belong to the parent process
         static_cast<void>(new (std::nothrow) std::shared_ptr<detail::Engine>(std::move(engine_)));
     } else if (engine_) {
-        close();
+        engine_->close(detail::usual_drain);
     }
 }
 
@@ -136,8 +136,9 @@ JETWAY_INLINE Stream Client::stream(const std::string& destination, const Value&
 JETWAY_INLINE std::vector<Envelope> Client::request_all(const std::string& destination,
                                                         const Value& data, Duration timeout,
                                                         const Headers& headers) {
+    const std::string to = destination + (destination.find('@') == std::string::npos ? "@*" : "");
     const detail::Outcome outcome = engine().wait(
-        detail::call_of(detail::Call::Kind::gather, options_, destination, data, timeout, headers));
+        detail::call_of(detail::Call::Kind::gather, options_, to, data, timeout, headers));
     if (outcome.error) {
         throw JetwayError(*outcome.error);
     }
@@ -232,7 +233,9 @@ JETWAY_INLINE void Client::process() {
 
 JETWAY_INLINE void Client::close(Duration timeout) {
     if (const detail::Engine* running = started(); running == nullptr || !running->is_foreign()) {
-        engine().close(timeout);
+        if (const std::optional<JetwayError> failure = engine().close(timeout)) {
+            throw JetwayError(*failure);
+        }
     }
 }
 

@@ -5,6 +5,7 @@
 
 #include <condition_variable>
 #include <cstdlib>
+#include <exception>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -200,6 +201,7 @@ public:
         const StopSignals signals(wire_.waker());
         std::vector<std::thread> threads;
         std::unique_lock<std::mutex> lock(mutex_);
+        has_run_ = true;
         if (runners_++ == 0) {
             signals_seen_ = signals.initial_count();
             wire_.wake();  // a signal may have come already
@@ -254,13 +256,17 @@ public:
         show_due();
     }
 
-    void close(Duration timeout) {
+    // Returns the first failure of a message that the program has not been told of.
+    std::optional<JetwayError> close(Duration timeout) {
+        std::optional<JetwayError> untold;
         {
             std::unique_lock<std::mutex> lock(mutex_);
-            services_.close(Clock::now(), timeout);
+            const bool is_sender =
+                !has_run_ && current() != this && std::uncaught_exceptions() == 0;
+            services_.close(Clock::now(), timeout, is_sender);
             wire_.wake();
             if (current() == this) {
-                return;  // a handler can't wait for itself. run() does the rest
+                return {};  // a handler can't wait for itself. run() does the rest
             }
             while (!has_ended_) {
                 if (runners_ == 0 && (!due_.empty() || has_job(Runner::any))) {
@@ -276,10 +282,14 @@ public:
                 work(Runner::main);
                 lock.lock();
             }
+            const auto unheard = protocol_.calls().unsettled().take_unheard();
+            const auto untaken = std::exchange(untaken_, std::nullopt);
+            untold = !is_sender ? std::nullopt : options_.on_error ? untaken : unheard;
         }
         write_log();
         const std::lock_guard<std::mutex> lock(join_);
         wire_.join();
+        return untold;
     }
 
 private:
@@ -566,7 +576,7 @@ private:
     void log_unreceived(const char* what, const JetwayError& error) {
         if (error.cause != "logged" && !is_foreign()) {
             const std::lock_guard<std::mutex> lock(mutex_);
-            log(3, std::string(what) + " failed, and nobody gets its error: " + error.what());
+            log(3, std::string(what) + " failed: " + error.what());
         }
     }
 
@@ -620,6 +630,7 @@ private:
             failures.take();
         }
         if (options_.on_error && !std::exchange(is_telling_failures_, true)) {
+            services_.set_telling(true);
             add_due([this] { tell_failure(); });
         }
     }
@@ -632,7 +643,16 @@ private:
             due_.emplace_front([this] { tell_failure(); });
         }
         lock.unlock();
-        options_.on_error(error);
+        const auto thrown = guard("on_error", [&] { options_.on_error(error); });
+        if (thrown) {
+            log_unreceived("on_error", *thrown);
+        }
+        lock.lock();
+        untaken_ = thrown && !untaken_ ? error : untaken_;
+        services_.set_telling(is_telling_failures_);
+        if (!services_.is_open()) {
+            wire_.wake();
+        }
     }
 
     void tell(const std::shared_ptr<Errors>& errors) {
@@ -722,6 +742,7 @@ private:
     Log log_;
     std::deque<std::function<void()>> due_;  // callbacks of the program
     std::weak_ptr<Errors> last_error_;
+    std::optional<JetwayError> untaken_;  // the first failure for which `on_error` has thrown
     Signal due_signal_;
     bool is_due_shown_ = false;
     bool is_telling_failures_ = false;
@@ -736,6 +757,7 @@ private:
     const Answer no_answer_{[](const Value&, const JetwayError*) {}};
     WriteGatherer gatherer_{options_.batch_writes};
 
+    bool has_run_ = false;
     bool has_ended_ = false;
     bool is_full_ = false;  // handlers wait until the router has read more answers
 

@@ -11,7 +11,7 @@
 
 namespace jetway::detail {
 
-enum class FateKind : std::uint8_t { handled, raised, failed, refused, released };
+enum class FateKind : std::uint8_t { handled, raised, failed, refused, released, doubted, queued };
 
 struct Flow {
     static constexpr unsigned shared = 1;
@@ -35,7 +35,7 @@ struct Flow {
     std::size_t reported = 0;  // how many of the fates this connection has had
     Time used_at{};
     bool is_changed = false;
-    bool is_released = false;
+    std::uint64_t released_from = UINT64_MAX;  // also the messages that are still to come
 };
 
 // No handler may begin while holds() is true, because a crash would then release a begun message.
@@ -102,6 +102,7 @@ public:
         --place.flow->unfinished;
         note_change(*place.flow);
         has_news_ = true;
+        is_due_ = is_due_ || place.number == 1;  // the sender of a single message waits for it
     }
     // Call it with finish(), before the next report.
     void fail(const Place& place, FateKind kind, const JetwayError& why) {
@@ -133,22 +134,37 @@ public:
         }
         return found != by_name_.end();
     }
-    // The program ends. It gives back this message, and all that follow it in its flow.
+    // Gives back this message, and all that follow it in its flow.
     void release_from(const Place& place) {
         constexpr std::uint64_t all = UINT32_MAX;
         Flow& flow = *place.flow;
-        if (!std::exchange(flow.is_released, true) || flow.fates.size() == flow.reported) {
+        if (place.number < flow.released_from || flow.fates.size() == flow.reported) {
             flow.fates.push_back({place.number, all, FateKind::released, {}});
         }
+        flow.released_from = std::min(flow.released_from, place.number);
         note_change(flow);
         has_news_ = true;
+    }
+    // For RECALL. Returns the first message that must leave its backlog, if there is one.
+    Place recall(const std::string& name, std::uint64_t from) {
+        const auto found = by_name_.find(name);
+        if (found == by_name_.end()) {
+            return {};
+        }
+        Flow& flow = found->second;
+        const Place first{&flow, std::max(from, flow.begun + 1)};
+        note_change(flow);
+        is_due_ = true;
+        if (first.number > flow.received) {
+            return {};
+        }
+        release_from(first);
+        return first;
     }
 
     void on_settled() { is_due_ = is_due_ || ++read_ - read_reported_ >= read_reports_max; }
     // Over a network, the router holds back good news until the first PING or PROGRESS.
     void ask_for_fates() { is_due_ = is_due_ || (is_connected_ && !has_reported_); }
-    // Returns false if that was said before.
-    bool close() { return is_connected_ && !std::exchange(is_closing_, true); }
 
     // The body of PROGRESS. written() must follow.
     Value::Map report(Time now) {
@@ -180,8 +196,7 @@ public:
         return {{"flows", std::move(flows)},
                 {"ahead", ahead_},
                 {"read", read_},
-                {"whole", std::exchange(is_whole_, false)},
-                {"closing", is_closing_}};
+                {"whole", std::exchange(is_whole_, false)}};
     }
     void written() {
         has_let_go_ = has_let_go_ || (holds_ && !is_due_);
@@ -255,7 +270,6 @@ private:
     bool has_news_ = false;
     bool has_reported_ = false;  // on this connection
     bool is_whole_ = false;
-    bool is_closing_ = false;
 };
 
 }  // namespace jetway::detail

@@ -36,6 +36,8 @@ enum class FrameKind : std::uint8_t {
     settled = 27,
     flow = 28,
     progress = 29,
+    recall = 30,
+    asked = 31,
 };
 
 constexpr std::size_t header_size = 8;

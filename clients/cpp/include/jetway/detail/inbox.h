@@ -97,6 +97,11 @@ public:
             return JetwayError("no-instance",
                                "this program doesn't serve " + incoming.envelope.destination);
         }
+        if (Flow* flow = incoming.place.flow;
+            flow != nullptr && incoming.place.number >= flow->released_from) {
+            on_given_back(*flow, 1 + incoming.followers.count);
+            return {};
+        }
         bytes_ += incoming.size() + incoming.followers.bytes;
         if (incoming.envelope.in_reply_to.is_nil() &&
             (!incoming.envelope.id.is_nil() || !incoming.ticket.empty())) {
@@ -217,6 +222,17 @@ public:
         return removed;
     }
 
+    // Drops this waiting message and the later ones of its flow, which another instance gets.
+    void give_back(const Place& first) {
+        for (auto& [name, service] : services_) {
+            const std::size_t count = service.waiting.size();
+            bytes_ -= service.waiting.bytes();
+            service.waiting.remove_from(first);
+            bytes_ += service.waiting.bytes();
+            on_given_back(*first.flow, count - service.waiting.size());
+        }
+    }
+
     // Gives up everything. Returns what no handler has begun, and what handlers are still at.
     std::pair<std::vector<Asked>, std::vector<Asked>> give_up() {
         std::pair<std::vector<Asked>, std::vector<Asked>> all;
@@ -308,6 +324,11 @@ private:
         Asked one = asked(service, incoming.envelope, since, incoming.place);
         one.is_streamed = !incoming.ticket.empty();
         return one;
+    }
+
+    void on_given_back(Flow& flow, std::size_t count) {
+        flow.unfinished -= count;
+        finished_ += count;
     }
 
     using Waiting = Backlog::Waiting;

@@ -72,6 +72,10 @@ public:
     void describe_backlog_by(std::function<Value::Map()> describe) {
         describe_backlog_ = std::move(describe);
     }
+    // Sets who drops the waiting messages that the router has recalled.
+    void give_back_by(std::function<void(const Place& first)> give_back) {
+        give_back_ = std::move(give_back);
+    }
     // Everything that this client gives up is reported here.
     void discard(Discard what) { discards_.add(std::move(what)); }
     void log(int level, const std::string& text) const { events_.log(level, text); }
@@ -160,15 +164,7 @@ public:
     // Returns true if the router has all answers and one-way envelopes, or if nobody can tell.
     // Otherwise it asks the router to confirm them.
     bool confirm_one_way() {
-        const bool is_closing = state_ == State::up && !calls_.has_calls() &&
-                                !calls_.unsettled().empty() && flows_.close();
-        if (is_closing) {  // the errors of messages that wait for an instance come before the PONG
-            write(FrameKind::progress, flows_.report(heard_));
-            is_closing_unconfirmed_ = true;
-            sync([this] { is_closing_unconfirmed_ = false; });
-        }
-        const bool is_missing =
-            state_ == State::up && (calls_.has_unconfirmed_one_way() || is_closing_unconfirmed_);
+        const bool is_missing = state_ == State::up && calls_.has_unconfirmed_one_way();
         if (is_missing && pings_.empty()) {
             ping({});
         }
@@ -183,6 +179,10 @@ public:
         calls_.end();
         if (!greeted) {
             calls_.unsettled().fail_all("the client was closed while its router was away");
+        } else if (const std::size_t count = calls_.unsettled().awaited(); count > 0) {
+            events_.log(4, "the client ends without the outcome of " + std::to_string(count) +
+                               (count == 1 ? " message, which stays" : " messages, which stay") +
+                               " with the router and can still run");
         }
         topics_.end(control_);
         pass_failures_on();
@@ -212,6 +212,7 @@ public:
                          {"backlog", true},
                          {"topics", true},
                          {"flows", true},
+                         {"outcomes", true},
                          {"session", session_}};
         if (!options_.token.empty()) {
             hello.emplace_back("token", options_.token);
@@ -278,7 +279,7 @@ public:
             if (!discards_.empty() && state_ == State::up && !calls_.is_suspended()) {
                 discards_.write_frames(control_);
             }
-            if (options_.network && calls_.unsettled().has_flushes()) {
+            if (options_.network && calls_.unsettled().is_watched()) {
                 flows_.ask_for_fates();
             }
             if (now >= flows_.due_at()) {
@@ -482,6 +483,18 @@ private:
             case FrameKind::settled:
                 calls_.unsettled().settle(Unpacker(frame.body).value());
                 flows_.on_settled();
+                break;
+            case FrameKind::recall: {
+                const auto fields = Unpacker(frame.body).value().as<Value::Array>();
+                const Place first =
+                    flows_.recall(fields.at(0).as<std::string>(), fields.at(1).as<std::uint64_t>());
+                if (first.flow != nullptr) {
+                    give_back_(first);
+                }
+                break;
+            }
+            case FrameKind::asked:
+                calls_.on_asked(Unpacker(frame.body).value());
                 break;
             case FrameKind::topic:
                 topics_.received(std::move(frame.body));
@@ -694,6 +707,7 @@ private:
     Bytes session_ = Bytes(session_size);
     std::function<Value::Map(bool has_jobs, Time now)> describe_work_;
     std::function<Value::Map()> describe_backlog_;
+    std::function<void(const Place& first)> give_back_;
     Discards discards_;
     std::vector<Value> cancels_;  // for the next router
     std::map<std::string, Service> services_;
@@ -701,7 +715,6 @@ private:
     State state_ = State::away;
     std::string address_;
     bool was_greeted_ = false;
-    bool is_closing_unconfirmed_ = false;
     Time restart_ends_ = Time::max();
     Time unsettled_fail_at_ = Time::max();
     FrameReader reader_;

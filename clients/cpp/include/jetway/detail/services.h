@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "jetway/detail/inbox.h"
+#include "jetway/detail/outcome_wait.h"
 #include "jetway/detail/protocol.h"
 #include "jetway/detail/signal_count.h"
 #include "jetway/detail/work.h"
@@ -17,8 +18,8 @@ namespace jetway::detail {
 //
 //     open ──drain()──► draining ──► refusing ──► Protocol::end()
 //
-// While it drains, everything that has come is handled. Then it refuses what is left. The owner
-// calls the handlers, and moves the bytes of the Protocol.
+// While it drains, everything that has come is handled. Then it refuses what is left, and may
+// wait for the outcomes of its own messages. The owner calls the handlers, and moves the bytes of the Protocol.
 class Services {
 public:
     static constexpr Duration usual_drain = detail::usual_drain;
@@ -28,6 +29,7 @@ public:
             return describe_work(inbox_, protocol_.calls(), has_jobs, now);
         });
         protocol_.describe_backlog_by([this] { return describe_backlog(); });
+        protocol_.give_back_by([this](const Place& first) { inbox_.give_back(first); });
     }
     Services(const Services&) = delete;
     Services& operator=(const Services&) = delete;
@@ -127,13 +129,23 @@ public:
     }
 
     // The default timeout, which the destructor uses, leaves that of an earlier close() in force.
-    void close(Time now, Duration timeout) {
-        if (!std::exchange(was_closed_, true) || timeout != usual_drain) {
-            timeout = timeout == usual_drain ? std::chrono::seconds(8) : timeout;
-            const bool is_finite = timeout < std::chrono::floor<Duration>(Time::max() - now);
-            drain(is_finite ? now + timeout : Time::max());
+    void close(Time now, Duration timeout, bool awaits_outcomes = false) {
+        const bool is_first = !std::exchange(was_closed_, true);
+        const bool is_usual = timeout == usual_drain;
+        timeout = is_usual ? std::chrono::seconds(8) : timeout;
+        const bool is_finite = timeout < std::chrono::floor<Duration>(Time::max() - now);
+        const Time limit = is_finite ? now + timeout : Time::max();
+        if (is_first && awaits_outcomes) {
+            outcomes_.begin(protocol_.calls(), is_usual ? std::nullopt : std::optional(limit), now);
+        } else if (!is_usual) {
+            outcomes_.shorten(limit);
+        }
+        if (is_first || !is_usual) {
+            drain(limit);
         }
     }
+    // While this is true, close() waits, because the program may send a failed message again.
+    void set_telling(bool is_telling) { is_telling_ = is_telling; }
 
     // For SIGTERM and SIGINT. The first one begins to drain, for `timeout` unless that is zero. The
     // second one gives up the jobs, and the third one ends at once.
@@ -168,6 +180,12 @@ public:
                 }
             }
             flush();
+        }
+        if (step_ == Step::refusing && !protocol_.has_ended()) {
+            if (const Time until = outcomes_.until(protocol_.calls(), now);
+                now < until && (is_telling_ || calls.awaits_outcomes())) {
+                return until;
+            }
         }
         if (step_ == Step::refusing && !protocol_.has_ended() &&
             ((!calls.has_answers() && is_detached_) || now >= step_ends_)) {
@@ -227,7 +245,7 @@ private:
         }
     }
 
-    // The sender hears of it, unless it is the handler's own error, or the sender gets an error answer.
+    // `raised` leaves it to the sender's router whether an error answer tells the sender already.
     void fail_in_flow(const Asked& asked, JetwayError error) {
         Flows& flows = protocol_.flows();
         const bool is_one_way = is_nobody(asked.asker);
@@ -304,6 +322,8 @@ private:
     bool is_deep_ = false;
     Step step_ = Step::open;
     Time step_ends_ = Time::max();
+    OutcomeWait outcomes_;
+    bool is_telling_ = false;
     bool was_closed_ = false;
     bool was_signalled_ = false;
     bool is_detached_ = false;

@@ -114,11 +114,6 @@ public:
                                     std::chrono::ceil<Duration>(deadline - Clock::now()))) {
             topics_.unsubscribe(state->id);
             wire_.flush();
-            if (error->code == "no-router") {
-                error = JetwayError(
-                    error->code,
-                    error->message + ". To wait for the router, set Subscribing::wait_for_router");
-            }
             throw JetwayError(*error);
         }
         state->callback = std::move(callback);

@@ -60,6 +60,13 @@ public:
             const auto fields = fate.as<Value::Array>();
             const auto first = fields.at(0).as<std::uint64_t>();
             const auto kind = static_cast<FateKind>(fields.at(2).as<std::uint8_t>());
+            if (kind == FateKind::queued) {
+                const auto end = kept_.lower_bound(first + fields.at(1).as<std::uint64_t>());
+                std::for_each(kept_.lower_bound(first), end,
+                              [](auto& one) { one.second.is_queued = true; });
+                ++outcomes_;
+                continue;
+            }
             const std::optional<JetwayError> error =
                 kind != FateKind::handled ? std::optional(error_in(fields.at(3))) : std::nullopt;
             take(first, first + fields.at(1).as<std::uint64_t>(), error ? &*error : nullptr,
@@ -138,6 +145,22 @@ public:
         }
         return is_complete ? failure : std::nullopt;
     }
+    // The first failure that no flush has thrown.
+    std::optional<JetwayError> take_unheard() { return std::exchange(unheard_, std::nullopt); }
+    // Counts the messages for which close() waits, up to about `most`. Those in a pool are not among them.
+    std::size_t awaited(std::size_t most = SIZE_MAX) const {
+        std::size_t count = 0;
+        for (auto one = kept_.begin(); one != kept_.end() && count < most; ++one) {
+            count += one->second.is_queued ? 0 : one->second.open;
+        }
+        return count;
+    }
+    // It grows with each outcome. The failures of calls from `mark` on don't count, or an `on_error`
+    // that sends its message again would keep close() waiting for ever.
+    std::uint64_t outcomes() const { return outcomes_; }
+    void on_closing(std::uint64_t mark) { closing_mark_ = std::min(closing_mark_, mark); }
+
+    bool is_watched() const { return has_flushes() || (closing_mark_ != UINT64_MAX && !empty()); }
     bool has_flushes() const { return !flushes_.empty(); }
     bool has_before(std::uint64_t mark) const {
         return std::any_of(kept_.begin(), kept_.end(),
@@ -154,6 +177,7 @@ private:
         std::size_t open = 0;          // those that aren't settled
         std::vector<bool> is_settled;  // empty until a part of a batch is settled
         bool has_data = true;
+        bool is_queued = false;  // in a pool
     };
 
     static JetwayError error_in(const Value& fields) {
@@ -223,6 +247,7 @@ private:
             if (error != nullptr) {
                 fail(kept, from, to, *error, is_reported);
             }
+            outcomes_ += error == nullptr || kept.id < closing_mark_ ? 1 : 0;
             if (to - from == kept.count) {
                 kept.open = 0;
             } else {
@@ -241,6 +266,8 @@ private:
     std::size_t bytes_ = 0;
     std::uint64_t without_data_ = 0;  // the calls up to this number have lost theirs
     std::uint64_t earlier_ = 0;
+    std::uint64_t outcomes_ = 0;
+    std::uint64_t closing_mark_ = UINT64_MAX;
     Failures failures_;
     Flushes flushes_;
     std::optional<JetwayError> unheard_;  // the first failure that no flush has thrown
