@@ -117,7 +117,7 @@ const std::vector<KeyTable>& tables() {
            "With `all`, a pool's jobs don't prefer the workers of their caller's machine. With "
            "`nearest`, they take the nearest free slot."},
           {"queries", "`queued` or `direct`", "`direct`",
-           "With `direct`, a pool's servers get [queries](jobs.md#a-chat-ui) without a slot."},
+           "Whether a pool's servers get [queries](jobs.md#a-chat-ui) without a slot, or as jobs."},
           {"domain", "a domain such as `web.example`", "none",
            "The service has this [name](streams.md#dns-names) in DNS, besides "
            "`NAME.mesh.internal`."},

@@ -207,6 +207,7 @@ void add_connect(CLI::App& verb, Context& context) {
         ->required()
         ->check(connection_check());
     verb.add_flag("--progress", options->progress, "show the bytes sent and received");
+    options->router.timeout = std::chrono::seconds(15);  // longer than the usual `wait`
     add_router_options(verb, options->router);
     verb.callback([options, &context] { context.exit_code = run_connect(*options); });
 }

@@ -205,7 +205,10 @@ bool StreamEnds::wait_for_instance(StreamEnd& end, StreamEnd::Attempts attempts,
     const auto [service, machine] = envelope::split_address(attempts.target.to);
     attempts.waits_until =
         std::min(attempts.waits_until, of_.now + of_.availability.wait_of(service));
-    if ((why.code != "no-route" && why.code != not_reached_code) ||
+    const ServiceEntry* listed = of_.forwarding.table().service(service);
+    const bool is_of_other_kind =
+        listed != nullptr && !listed->streams && of_.availability.has_instance({service, {}});
+    if ((why.code != "no-route" && why.code != not_reached_code) || is_of_other_kind ||
         attempts.waits_until <= of_.now || !end.can_repeat() ||
         !(machine.empty() || machine == of_.options.machine ||
           of_.availability.has_heard_of(envelope::make_address("router", machine))) ||

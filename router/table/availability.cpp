@@ -109,9 +109,11 @@ bool Availability::has_instance(const envelope::Address& to) const {
     return service != nullptr && std::ranges::any_of(service->offers, is_there);
 }
 
-// No wait helps a call that an instance which is up can't take, or one to a misspelt or revoked machine.
+// No wait helps a call that the service's instances can't take, or one to a misspelt or revoked machine.
 bool Availability::awaits_instance(const envelope::Address& to) const {
+    const ServiceEntry* service = table_.service(to.service);
     return wait_of(to.service) > base::Duration{} && !has_instance(to) &&
+           (service == nullptr || service->envelopes || service->http) &&
            (to.machine.empty() || to.machine == options_.machine ||
             (machines().state_of(to.machine) != Reachability::State::unknown &&
              machines().state_of(to.machine) != Reachability::State::revoked));

@@ -111,6 +111,9 @@ void Judge::on_failure(const Failure& call) {
                                world_.host(call.receiver).name)) {
         return;  // the receiver's router must refuse the caller's error, too
     }
+    if (call.had_gone_instance && error.detail.starts_with("it has missed")) {
+        return;  // an event names a machine that is gone for good, too
+    }
     const std::string what =
         call.what + " from " + world_.host(call.caller).name + " at " + seconds_text(call.sent) +
         (error.code.empty() ? " has no outcome"

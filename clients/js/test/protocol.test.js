@@ -266,7 +266,7 @@ test("close() gives back the names, waits for handlers, and leaves", () => {
   const last = world.written();
   assert.deepEqual(last.map(([kind, { data }]) => [kind, data]), [[ENVELOPE, "one"], [ENVELOPE, "two"], [PING, undefined]]);
   world.hears(PONG, last[2][1]);
-  assert.deepEqual(world.written().map(([kind]) => kind), [PROGRESS, GOODBYE]);
+  assert.deepEqual(world.written().map(([kind]) => kind), [GOODBYE]);
   assert.deepEqual(world.did, ["finish"]);
   world.protocol.lost("it closed the connection", world.now);
   assert.deepEqual(world.did, ["finish", "closed"]);

@@ -131,12 +131,12 @@ test("a toJSON() may publish", async (test) => {
   assert.deepEqual([(await subscription.get()).data, (await subscription.get()).data], ["inner", ["outer", 1]]);
 });
 
-test("a subscriber waits for its router on request, until it comes or the client closes", async (test) => {
+test("a subscriber waits for its router, until it comes or the client closes", async (test) => {
   const router = await Router.start(test);
   await router.kill();
   const [client, leaving] = [0, 1].map(() => router.client({ timeout: 10 }));
-  const [waiting, given] = [client, leaving].map((one) => Promise.resolve(one.subscribe("temp/*", { waitForRouter: true })));
-  await assert.rejects(async () => client.subscribe("temp/*"), { code: "no-router", message: /waitForRouter: true/ });
+  const [waiting, given] = [client, leaving].map((one) => Promise.resolve(one.subscribe("temp/*")));
+  await assert.rejects(async () => client.subscribe("temp/*", { waitForRouter: false }), { code: "no-router" });
   await Promise.all([assert.rejects(given, { code: "closed" }), leaving.close()]);
   await router.begin();
   const subscription = await waiting;

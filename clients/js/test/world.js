@@ -70,7 +70,7 @@ export class World {
 
   greet(address = ADDRESS, more = {}) {
     this.protocol.opened(this.now);
-    const asked = { calls: true, backlog: true, topics: true, flows: true, session: SESSION, program: basename(process.argv[1]) };
+    const asked = { calls: true, backlog: true, topics: true, flows: true, outcomes: true, session: SESSION, program: basename(process.argv[1]) };
     assert.deepEqual(this.written(), [[HELLO, { protocol: [1], role: "service", services: [], ...asked }]]);
     this.hears(HELLO, { protocol: [1], role: "router", address, limits: { maxFrame: 16 * MiB }, ...FEATURES, ...more });
     return this;

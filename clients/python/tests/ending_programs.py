@@ -55,7 +55,8 @@ async def cancel_before_connecting() -> None:
 
 
 async def cancel_before_a_job_begins() -> None:
-    async with Client(timeout=TIMEOUT) as client:
+    errors: list[JetwayError] = []
+    async with Client(timeout=TIMEOUT, on_error=errors.append) as client:
         await client.serve(NAME, print)
         idle = asyncio.all_tasks()
         await client.send(NAME)
@@ -63,6 +64,7 @@ async def cancel_before_a_job_begins() -> None:
             await asyncio.sleep(0)
         cancel_other_tasks()
         await client.close(float("inf"))
+    assert [error.code for error in errors] == ["failed"], errors
 
 
 async def close_in_a_handler() -> None:

@@ -93,7 +93,8 @@ class BrokenWrite(unittest.TestCase):
                 got += [messages.unpack(one.body)["data"] for one in frames if one.kind == messages.ENVELOPE]
             self.assertEqual(got, [1, 2])
             second.close()
-            await client.close(0)
+            with self.assertRaisesRegex(jetway.JetwayError, "link-lost"):
+                await client.close(0)
 
 
 if __name__ == "__main__":

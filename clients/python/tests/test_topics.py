@@ -169,14 +169,13 @@ class Subscribers(test_clients.TestCase):
                          "machines: {alpha: {terminals: [{name: apps, type: local, allow: {send: [echo, router]}}]}}\n")
         self.restart()
 
-    def test_a_subscriber_waits_for_its_router_on_request(self):
+    def test_a_subscriber_waits_for_its_router(self):
         self.router.kill()
         with self.client(blocking.Client, timeout=0.01) as client, ThreadPoolExecutor() as pool:
-            waiting = pool.submit(client.subscribe, "temp/*", wait_for_router=True)
+            waiting = pool.submit(client.subscribe, "temp/*")
             for _ in range(3):
-                with self.refuses_with("no-router") as refused:
-                    client.subscribe("temp/*")
-            self.assertIn("wait_for_router=True", refused.error.message)
+                with self.refuses_with("no-router"):
+                    client.subscribe("temp/*", wait_for_router=False)
             self.router, = self.world.routers(self.file, ["alpha"])
             subscription = waiting.result(TIMEOUT)
             with self.client(blocking.Client) as publisher:
@@ -190,7 +189,7 @@ class Subscribers(test_clients.TestCase):
         first, second = (client.subscribe("temp/*", wait_for_router=True) for _ in range(2))
         waits = [asyncio.ensure_future(one) for one in (first, second)]
         with self.refuses_with("no-router"):
-            await client.subscribe("temp/*")
+            await client.subscribe("temp/*", wait_for_router=False)
         for closed, wait in zip((first, client), waits):
             await closed.close()
             with self.refuses_with("closed"):

@@ -4,8 +4,10 @@ A message's data is a name for its cell, which ends with the way. The last handl
 succeeds. Senders run on `desk`, and receivers on `hub`.
 """
 
+import base64
 import contextlib
 import http.server
+import json
 import os
 import sys
 import threading
@@ -78,7 +80,8 @@ RECEIVERS = {
 
 class Store(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
-        cell = self.rfile.read(int(self.headers["Content-Length"])).decode().strip('"')
+        data = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        cell = data if isinstance(data, str) else base64.b64decode(data["base64"]).decode()
         if cell.endswith("-crashes"):
             return
         if not cell.endswith("-fails"):

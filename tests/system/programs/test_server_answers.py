@@ -77,7 +77,8 @@ class ScriptedServers(ServerMesh):
 
 
 class Slots(ScriptedServers):
-    def test_by_default_a_query_is_demand_and_waits_for_a_slot(self):
+    def test_a_queued_query_is_demand_and_waits_for_a_slot(self):
+        self.pool("wait: 10m, queries: queued")
         early = self.get("/v1/models")
         self.have_to_wait(1)
         server = self.serve()
@@ -91,7 +92,7 @@ class Slots(ScriptedServers):
         self.are_served(running, query)
 
     def test_queries_need_no_slot_and_every_request_gets_the_servers_own_host(self):
-        self.pool("wait: 10m, queries: direct")
+        self.pool("wait: 10m")
         ingress, folder = self.free_address(), self.world.folder / "i"
         self.world.ingress_folders.append(folder)
         self.at_hub("ingress", self.world.write("routing.yml", 'routes: [{to: "mesh:llm"}]'), "--folder", folder,
@@ -212,6 +213,7 @@ class Health(ScriptedServers):
         self.assertEqual(self.workers()[0]["failed"], 4)
 
     def test_a_list_of_models_does_not_end_a_row_of_failures(self):
+        self.pool("queries: queued")
         self.serve(answer=status(500))
         caller = self.hub.client()
         for _ in range(4):

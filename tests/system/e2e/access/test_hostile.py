@@ -53,6 +53,7 @@ class Hostile(TestCase):
         self.network, self.web = (host, port), (host, web)
         file = self.world.write("hostile.yml", f"""\
 insecure: true
+calls: {{wait: 0s}}
 limits:
   hello_timeout: {int(HELLO_TIMEOUT * 1000)}ms
 machines:

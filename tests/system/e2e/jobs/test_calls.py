@@ -272,7 +272,7 @@ class Options(Calls):
         sink = self.world.process("sink", BINARY, "listen", "sink", "--json", "--socket", self.a.socket)
         self.sees(self.c, "sink", 1)
         send = [BINARY, "send", "gpu", "x", "--header", "frame=7", "--reply-to", "sink", "--socket", self.a.socket]
-        subprocess.run(send, check=True, capture_output=True)
+        self.assertEqual(subprocess.run(send, check=False, capture_output=True).returncode, 1)
         until(lambda: '"failed"' in sink.text(), 10, "the error")
         self.assertEqual(json.loads(sink.text().splitlines()[-1])["headers"], {"frame": "7"})
 

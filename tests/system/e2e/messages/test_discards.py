@@ -75,7 +75,7 @@ class Discards(TestCase):
         until(lambda: self.counts() == {"discarded": 3}, what="the counts")
         self.assertIn("discarded 3", self.mesh.output("hub", "ledger"))
 
-    def test_each_error_that_nobody_receives_is_logged_and_counted(self):
+    def test_each_error_of_a_handler_is_logged_and_counted_and_reaches_the_sender(self):
         def fail(_):
             raise JetwayError("no-route", "of a call of its own")
 
@@ -86,6 +86,7 @@ class Discards(TestCase):
             until(lambda: self.counts() == {"handled": 20, "failed": 20}, what="the counts")
             service.close()
         self.assertEqual(sum(1 + int(line.partition(" (")[2].partition(" ")[0] or 0) for line in logs.output), 20)
+        self.assertEqual({self.errors.get(timeout=30).code for _ in range(20)}, {"failed"})
         self.assertTrue(self.errors.empty())
 
     def test_the_sender_hears_of_a_web_server_that_fails(self):

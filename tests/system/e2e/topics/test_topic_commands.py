@@ -43,12 +43,11 @@ class TopicCommands(TestCase):
         os.mkfifo(self.world.folder / name)
         return self.world.stack.enter_context(open(self.world.folder / name, "r+b", buffering=0))
 
-    def test_a_subscriber_waits_for_its_router_on_request(self):
+    def test_a_subscriber_waits_for_its_router(self):
         late = self.world.folder / "late.sock"
-        self.assertIn("--wait-for-router", run_jetway("subscribe", "temp/*", socket=late).stderr)
         waiting, stopped, limited = (
-            self.start(f"subscribe 'temp/*' --socket {late} --wait-for-router {words}", "waiting for a router")
-            for words in ("--count 1", "", "--for 1s"))
+            self.start(f"subscribe 'temp/*' --socket {late} {words}", "waiting for a router")
+            for words in ("--count 1", "--wait-for-router", "--for 1s"))
         self.await_exit(limited, 5)
         stopped.wanted = True
         stopped.signal(signal.SIGTERM)
@@ -182,7 +181,7 @@ class TopicCommands(TestCase):
         for name in "plain", "pooled":
             self.jetway("send", name, name, "--reply-to", "rendered")
             self.await_text(subscriber, f"video/door: {name}")
-        self.jetway("send", "plain", "bad", "--reply-to", "rendered")
+        self.jetway("send", "plain", "bad", "--reply-to", "rendered", code=1)
         self.await_text(bridge, "an error came from")
         until(lambda: gpu.ask("pools", service="pooled")["pools"][0]["keptAnswers"] == 0, 30, "no kept answer")
         self.mesh.routers.pop("hub").end()
