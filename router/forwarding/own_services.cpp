@@ -58,7 +58,7 @@ std::optional<OwnServices::NotTaken> OwnServices::take_for_http(Transit& transit
         if (report_to.kind == ReportTo::Kind::flow && transit.view.timeout_at != 0) {
             of_.delivery.settle(std::exchange(report_to, {}), {},
                                 now);  // its answer tells the caller
-        } else if (of_.calls.farm().owns(transit.job)) {
+        } else if (transit.job.role != JobRole::outcome && of_.calls.farm().owns(transit.job)) {
             report_to = {};
         }
         report_to = of_.delivery.split(report_to, 1);

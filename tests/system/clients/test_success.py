@@ -1,7 +1,7 @@
 """A sender's result agrees with what has run, for each kind of sender, kind of receiver, and way to fail.
 
 A message's data is a name for its cell, which ends with the way. The last handler makes a file of that name if it
-succeeds. Senders run on `desk`, and receivers on `hub`.
+succeeds. Most senders run on `desk`, and receivers on `hub`.
 """
 
 import base64
@@ -156,8 +156,8 @@ class Success(TestCase):
                     self.handler.wait()
                     self.start_handler()
 
-    def run_sender(self, *command):
-        done = run_program([*map(str, command)], env={**os.environ, **self.environment("desk")}, capture_output=True,
+    def run_sender(self, *command, machine="desk"):
+        done = run_program([*map(str, command)], env={**os.environ, **self.environment(machine)}, capture_output=True,
                            text=True, timeout=90 * SLOW, check=False)
         self.assertEqual(bool(done.stderr), done.returncode != 0, done.stderr)
         return done.returncode == 0
@@ -168,6 +168,9 @@ class Success(TestCase):
 
     def test_blocking_python(self):
         self.check(lambda *words: self.run_sender(sys.executable, "-Bc", BLOCKING, *words))
+
+    def test_at_the_receivers_machine(self):
+        self.check(lambda *words: self.run_sender(sys.executable, "-Bc", BLOCKING, *words, machine="hub"))
 
     def test_asyncio(self):
         self.check(lambda *words: self.run_sender(sys.executable, "-Bc", ASYNCIO, *words))
