@@ -82,10 +82,12 @@ void Delivery::on_settled(const Outflow& flow, const ReportTo& report_to, const 
     // The sender gets the handler's error now, unless the handler's answer brings it.
     const bool is_raised = fate.kind == Fate::Kind::raised;
     const bool is_end = listener.kind == ReportTo::Kind::sender || !listener.is_set();
-    if (is_raised && is_end && message != nullptr && !message->view.is_answer() &&
-        !(wants_answer(message->view) && message->view.answer_to() == message->view.source)) {
-        fate.kind = Fate::Kind::failed;
-    } else if (is_raised && listener.kind == ReportTo::Kind::sender && message == nullptr) {
+    const bool is_untold = message == nullptr
+                               ? listener.kind == ReportTo::Kind::sender
+                               : is_end && !message->view.is_answer() &&
+                                     !(wants_answer(message->view) &&
+                                       message->view.answer_to() == message->view.source);
+    if (is_raised && is_untold) {
         fate.kind = Fate::Kind::failed;
     }
     settle(report_to, fate, now);

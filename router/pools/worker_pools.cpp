@@ -264,6 +264,9 @@ void WorkerPools::send(WaitingQueue::Entry entry, const PoolWorkers& workers,
             return outlet_.refuse_job(job, Refusal::overloaded, "too many jobs are running", now);
         }
         job.job.carriage = Carriage::kept;
+        if (ticket) {
+            job.delivery.report_to = {};  // its owner tells the sender
+        }
         running_.records().on_start({worker->here, workers.service()->name},
                                     is_on_trial(workers, *worker), now);
         return start(job, *workers.service(), *worker, now);

@@ -112,8 +112,9 @@ bool Availability::has_instance(const envelope::Address& to) const {
 // No wait helps a call that the service's instances can't take, or one to a misspelt or revoked machine.
 bool Availability::awaits_instance(const envelope::Address& to) const {
     const ServiceEntry* service = table_.service(to.service);
-    return wait_of(to.service) > base::Duration{} && !has_instance(to) &&
-           (service == nullptr || service->envelopes || service->http) &&
+    const bool is_of_other_kind = service != nullptr && (service->ninep || service->streams) &&
+                                  !service->envelopes && !service->http;
+    return wait_of(to.service) > base::Duration{} && !has_instance(to) && !is_of_other_kind &&
            (to.machine.empty() || to.machine == options_.machine ||
             (machines().state_of(to.machine) != Reachability::State::unknown &&
              machines().state_of(to.machine) != Reachability::State::revoked));

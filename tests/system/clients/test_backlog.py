@@ -59,6 +59,7 @@ class Backlog(FloodTestCase):
         begun, failed = len(self.stage.numbers("begun")), len(self.stage.numbers("failed"))
         if handler == "failing":
             until(lambda: self.stage.logged_failures() == failed, what=f"{failed} failures in the log", every=0.05)
+            until(lambda: self.sender.all_errors().count("failed") == failed, what=f"{failed} errors at the sender")
         if event == "sigterm":  # the ledger lists a service that has gone only if it has a loss or a refusal
             refused = self.mesh.jetway("receiver", "request", "stage@receiver", "1")
             self.assertRegex(refused.stderr, "no-(route|instance)")

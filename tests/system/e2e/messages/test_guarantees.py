@@ -321,7 +321,7 @@ class Crashes(DetourMesh):
         return self.journal.read_text().splitlines()
 
     @shows(LOST, *PLAIN_CALLS, "streamed call")
-    def test_only_the_loss_of_an_event_is_not_reported(self):
+    def test_the_loss_of_each_kind_of_call_is_reported(self):
         collected = self.serve("collect")
         with self.crashing_worker("work", calls=5):
             self.caller.send("work", "message")
@@ -336,8 +336,9 @@ class Crashes(DetourMesh):
         self.caller.send("work", "next", reply_to="collect")
         self.await_count(collected, 1)
         self.assertEqual((data_of(runs), data_of(collected)), (["next"], ["next"]))
-        self.await_count(self.errors, 2)
-        self.assertCountEqual([data_of(error.envelopes) for error in self.errors], [["message"], ["hairpin"]])
+        self.await_count(self.errors, 3)
+        self.assertCountEqual([data_of(error.envelopes) for error in self.errors],
+                              [["message"], ["event"], ["hairpin"]])
         for error in self.errors:
             self.assert_may_have_run(error, "link-lost")
 

@@ -184,7 +184,8 @@ class Waiting(Behaviour):
         self.assertEqual((store.seen, with_gpu.seen), (["first", "second"], []))
 
     def check_that_a_breaker_sheds_load(self, first, last):
-        stage, outcomes, sender = Store(stops_at=1), {}, self.client(first)
+        errors = []
+        stage, outcomes, sender = Store(stops_at=1), {}, self.client(first, on_error=errors.append)
         self.serve(last, stage, "stage")
         self.client(first).serve("sink", lambda answer: outcomes.update(
             {answer.in_reply_to: answer.error.code if answer.error else "answered"}))
@@ -197,6 +198,8 @@ class Waiting(Behaviour):
         until(lambda: len(outcomes) == 5, what="all outcomes")
         self.assertEqual(outcomes, {1: "answered", **dict.fromkeys(range(2, 6), "no-instance")})
         self.assertEqual(stage.seen, [1])
+        sender.close()
+        self.assertEqual([error.code for error in errors], ["no-instance"] * 4)
 
     def test_a_breaker_refuses_hairpins_instead_of_queueing_them(self):
         (a,) = self.deploy({"a": {"services": [{"name": "stage", "breaker": {"requests": 1}}]}})
@@ -277,7 +280,7 @@ class ReleasedSender(Behaviour):
         return json.loads(output)
 
     def test_it_hears_of_the_messages_that_follow_the_end_of_a_service(self):
-        a, b = self.deploy_pair()
+        a, b = self.deploy_pair(calls={"wait": "0s"})
         store = Store(stops_at=1)
         service = self.serve(b, store)
         self.await_instances(a, "store", 1)
@@ -291,7 +294,7 @@ class ReleasedSender(Behaviour):
         self.assertEqual(self.errors_at_close(sender), ["no-route"] * 20)
 
     def test_it_hears_of_the_backlog_that_a_service_gives_up(self):
-        (a,) = self.deploy({"a": {}})
+        (a,) = self.deploy({"a": {}}, calls={"wait": "0s"})
         store = Store(stops_at=0)
         service, sender = self.serve(a, store), self.start_sender(a, a, awaited_errors=20)  # routers pace these errors
         self.send(sender, range(20))
@@ -357,12 +360,13 @@ class Errors(Behaviour):
 
 
 class Commands(Behaviour):
-    def test_send_succeeds_if_only_the_answer_of_its_hairpin_fails(self):
+    def test_send_fails_if_the_answer_of_its_hairpin_fails(self):
         (a,) = self.deploy({"a": {}})
         self.world.process("stage", BINARY, "serve", "stage", "--echo", "--socket", a.socket)
         self.await_instances(a, "stage", 1)
         done = run_jetway("send", "stage", "x", "--reply-to", "absent", "--count", 20_000, socket=a.socket)
-        self.assertEqual(done.returncode, 0, done.stderr[-1000:])
+        self.assertEqual(done.returncode, 4, done.stderr[-1000:])
+        self.assertIn("it has run, but its answer has failed", done.stderr)
 
 
 class ExitWithoutClose(Behaviour):
