@@ -344,6 +344,9 @@ public:
         refresh();
         forwarding_.binder.originate(fields, 0, now, false, report_to);
     }
+    // A client with `settles_messages` calls this for each envelope with the flag SETTLES, and then
+    // gives the result to settle().
+    ReportTo take_report(TerminalId client) { return forwarding_.deliverer.take_report(client); }
     void settle(const ReportTo& report_to, const envelope::Fate& fate, base::Instant now) {
         begin_call(now);
         forwarding_.delivery.settle(report_to, fate, now);

@@ -39,6 +39,7 @@ struct Arrival {
     std::string terminal{};                // the configured local terminal; empty for the default
     std::optional<SystemUser> user{};      // at a Unix socket
     bool in_process = false;               // no socket: the peer is part of this program
+    bool settles_messages = false;         // such a peer: see Router::take_report()
     bool encrypted = false;                // with TLS
     std::vector<std::string> certified{};  // DNS names in the peer's verified certificate
     base::Duration round_trip{};           // by TCP's handshake; 0 if unknown

@@ -245,8 +245,13 @@ bool Deliverer::drop_for_stalled(const Transit& transit, Connection& to,
                 return of_.refuser.refuse(transit, Refusal::overloaded, Outflows::no_room, now);
             }
         }
-        if (local != nullptr ||
-            (has_arrived_in_flow && service != nullptr && !is_for_no_handler(transit.view))) {
+        if (to.arrival.settles_messages && transit.delivery.report_to.is_set() &&
+            transit.view.timeout_at == 0 && transit.view.error.empty()) {
+            own_reports_[to.terminal.id()].push_back(
+                of_.delivery.split(std::exchange(transit.delivery.report_to, {}), 1));
+            header.flags |= flag::settles;
+        } else if (local != nullptr || (has_arrived_in_flow && service != nullptr &&
+                                        !is_for_no_handler(transit.view))) {
             header.flags |= note_in_flow(transit, local, to, *service, now);
         }
         if (!transit.view.in_reply_to.empty()) {
@@ -281,6 +286,16 @@ bool Deliverer::drop_for_stalled(const Transit& transit, Connection& to,
     }
     ++to.forwarding.envelopes_out;
     count_delivered(transit, to.terminal.name(), now);
+}
+
+ReportTo Deliverer::take_report(TerminalId client) {
+    std::deque<ReportTo>& reports = own_reports_.at(client);
+    const ReportTo first = reports.front();
+    reports.pop_front();
+    if (reports.empty()) {
+        own_reports_.erase(client);
+    }
+    return first;
 }
 
 // Returns the flag for the frame, which must follow at once.

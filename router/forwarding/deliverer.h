@@ -22,6 +22,7 @@ public:
                            base::Instant now);
     // For a copy of `service@**` that has waited for its listener.
     void copy_to_returning(Transit& copy, base::Instant now);
+    ReportTo take_report(TerminalId client);  // see Router::take_report()
 
 private:
     void from_flow(Transit& transit, const envelope::TaggedBody& tagged, base::Instant now);
@@ -41,6 +42,7 @@ private:
 
     ForwardingParts& of_;
     OlderCallers& older_callers_;
+    std::map<TerminalId, std::deque<ReportTo>> own_reports_;
 };
 
 }  // namespace jetway::router

@@ -53,6 +53,7 @@ public:
         bool awaits_route = false;                // its machine has had none since it was chosen
         base::Instant waits_until = base::never;  // from the time that it first found no instance
         bool is_substitute = false;  // the target has named another instance as its first
+        std::string refusal{};       // why the last instance has not taken it
     };
 
     StreamEnd(Owner& owner, streams::Handler* program) : owner_(owner), program_(program) {}

@@ -245,7 +245,9 @@ void StreamEnds::review_waiting() {
         if (chosen) {
             end->go_on();
         } else if (!wait_for_instance(*end, attempts, chosen.error())) {
-            end->give_up(note_refused(attempts.target, attempts.caller, chosen.error()));
+            base::Error why = chosen.error();
+            why.detail += attempts.refusal.empty() ? "" : " (" + attempts.refusal + ")";
+            end->give_up(note_refused(attempts.target, attempts.caller, why));
         }
     }
 }
@@ -522,6 +524,7 @@ bool StreamEnds::on_broken(StreamEnd& end, const base::Error& why, bool can_repe
         on_outcome(end, false, end.record.since, of_.now);
         attempts = end.record.attempts;
         attempts->target.is_direct = true;
+        attempts->refusal = why.detail;
     } else if (can_repeat && why.code == "no-route" && has_better_instance(end)) {
         attempts = end.record.attempts;
         attempts->target.is_direct = true;

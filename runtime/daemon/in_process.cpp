@@ -38,7 +38,9 @@ InProcessClient::InProcessClient(Carriers& carriers, Handlers handlers)
     envelope::Hello hello;
     hello.calls = true;
     hello.backlog = on_hold_ != nullptr;
-    greet({.peer_address = "in this process", .in_process = true}, std::move(hello));
+    router::Arrival arrival{.peer_address = "in this process", .in_process = true};
+    arrival.settles_messages = handlers.settles_messages;
+    greet(std::move(arrival), std::move(hello));
 }
 
 void InProcessClient::attach(const envelope::ServiceEntry& service) {
@@ -139,6 +141,9 @@ void InProcessClient::take(terminal::OutputQueue& output) {
                                     frame.kind == envelope::Kind::resume)) {
                 on_hold_(frame);
             } else if (frame.kind == envelope::Kind::envelope) {
+                report_to_ = (frame.flags & envelope::flag::settles) != 0
+                                 ? carriers_.router().take_report(id_)
+                                 : router::ReportTo{};
                 envelope::EnvelopeView view;
                 if (envelope::read_envelope(frame.body, view) == nullptr) {
                     frame_ = &frame;

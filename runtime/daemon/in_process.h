@@ -36,6 +36,7 @@ public:
         OnEnvelope on_cancel;
         // Gets each HOLD and RESUME, with allowances. Such a client must attach no service.
         std::function<void(const envelope::Frame&)> on_hold{};
+        bool settles_messages = false;  // see report_to()
     };
     InProcessClient(Carriers& carriers, Handlers handlers);
     ~InProcessClient();
@@ -59,6 +60,8 @@ public:
     const std::string& why_closed() const { return why_closed_; }
     // In OnEnvelope: the envelope's frame.
     const envelope::Frame& frame() const { return *frame_; }
+    // In OnEnvelope, with `settles_messages`: who must hear of the envelope's fate.
+    const router::ReportTo& report_to() const { return report_to_; }
 
 private:
     friend class Carriers;
@@ -76,6 +79,7 @@ private:
     std::string why_closed_;
     envelope::FrameReader reader_;
     const envelope::Frame* frame_ = nullptr;
+    router::ReportTo report_to_;
     std::uint64_t last_call_ = 0;
 };
 

@@ -21,8 +21,9 @@ public:
         : owner_(owner),
           key_(server.service.name, server.address),
           address_(server.where),
-          client_(owner.carriers_, {std::bind_front(&Worker::on_job, this),
-                                    std::bind_front(&Worker::on_cancel, this)}) {}
+          client_(owner.carriers_, {.on_envelope = std::bind_front(&Worker::on_job, this),
+                                    .on_cancel = std::bind_front(&Worker::on_cancel, this),
+                                    .settles_messages = true}) {}
 
     // Attaches or detaches it. Returns false when it is no longer needed.
     bool follow(const services::Registration* server) {
@@ -57,6 +58,7 @@ private:
         std::string answer_to{};
         base::Bytes id{};
         std::string ticket{};
+        router::ReportTo report_to{};   // of a message
         http::ClientRequest request{};  // without a ticket
         std::unique_ptr<io::Dialler> dialler{};
         std::unique_ptr<HttpCall> call{};
@@ -122,7 +124,7 @@ private:
 
     void on_job(const envelope::EnvelopeView& asked) {
         if (!asked.error.empty() || envelope::split_address(asked.source).service == "router") {
-            return;
+            return carriers_.router().settle(client_.report_to(), {}, carriers_.loop().now());
         }
         const std::shared_ptr<Job> job = jobs_.emplace_back(std::make_shared<Job>());
         const base::ByteView id = asked.answer_id();
@@ -132,6 +134,7 @@ private:
                              : asked.answer_to();
         job->id.assign(id.begin(), id.end());
         job->ticket = asked.stream;
+        job->report_to = client_.report_to();
         job->is_duplicate = (client_.frame().flags & envelope::flag::possible_duplicate) != 0;
         if (asked.stream.empty()
                 ? !is_http()
@@ -289,6 +292,16 @@ private:
         }
         if (!job.answer_to.empty()) {
             static_cast<void>(client_.send(fields));
+        }
+        if (job.report_to.is_set()) {
+            using enum envelope::Fate::Kind;
+            envelope::Fate fate;
+            if (!job.outcome) {
+                fate.kind = job.answer_to == job.source ? raised : failed;
+                fate.error = envelope::shared_error(
+                    {error.code, error.message, carriers_.router().options().machine, key_.first});
+            }
+            carriers_.router().settle(job.report_to, fate, carriers_.loop().now());
         }
     }
 

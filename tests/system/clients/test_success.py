@@ -68,11 +68,13 @@ RECEIVERS = {
     "handler": ("handler", "", ("fails", "yields", "crashes")),
     "command": ("command", "", ("fails", "crashes")),
     "http": ("web", "", ("fails", "crashes")),
+    "http_with_slots": ("slots", "", ("fails", "crashes")),
     "event": ("handler@**", "", ("fails", "crashes")),
     "hairpin": ("stage", "handler", ("fails_early", "fails", "crashes")),
     "hairpin_to_http": ("stage", "web", ("fails",)),
     "pool": ("pool", "handler", ("fails_early", "fails", "crashes")),
     "pool_to_http": ("pool", "web", ("fails",)),
+    "pool_to_slots": ("pool", "slots", ("fails",)),
     "nobody": ("misspelt", "", ("is_unknown",)),
     "hairpin_to_nobody": ("stage", "misspelt", ("is_unknown",)),
 }
@@ -87,6 +89,11 @@ class Store(http.server.BaseHTTPRequestHandler):
         if not cell.endswith("-fails"):
             (self.server.done / cell).touch()
         self.send_response(503 if cell.endswith("-fails") else 200)
+        self.send_header("Content-Length", "0")
+        self.end_headers()
+
+    def do_GET(self):  # after a failure, the router asks whether a server with slots is ready
+        self.send_response(200)
         self.send_header("Content-Length", "0")
         self.end_headers()
 
@@ -110,11 +117,14 @@ class Success(TestCase):
         self.addCleanup(server.server_close)
         self.addCleanup(server.shutdown)
         self.mesh.output("hub", "register", "web", f"http://127.0.0.1:{server.server_port}", "--check", "off")
-        self.mesh.output("hub", "policy", "pool", "pool")
+        self.mesh.output("hub", "register", "slots", f"http://127.0.0.1:{server.server_port}", "--check", "off",
+                         "--slots", 1)
+        for name in "pool", "slots":
+            self.mesh.output("hub", "policy", name, "pool")
         for name, command in ("command", COMMAND), ("stage", STAGE), ("pool", STAGE):
             self.start(name, BINARY, "serve", name, "--exec", command)
         self.start_handler()
-        until(lambda: all(map(self.is_up, ("web", "command", "stage", "pool"))), 30, "the services")
+        until(lambda: all(map(self.is_up, ("web", "slots", "command", "stage", "pool"))), 30, "the services")
 
     def environment(self, machine):
         return {"JETWAY_SOCKET": str(self.mesh.socket(machine)), "PYTHONPATH": str(ROOT / "clients/python"),
@@ -162,9 +172,9 @@ class Success(TestCase):
         self.assertEqual(bool(done.stderr), done.returncode != 0, done.stderr)
         return done.returncode == 0
 
-    def run_without_waiting_for_pools(self, to, *command):
+    def run_without_waiting_for_pools(self, to, *command, pools=("pool",)):
         has_succeeded = self.run_sender(*command)
-        return None if to == "pool" and has_succeeded else has_succeeded
+        return None if to in pools and has_succeeded else has_succeeded
 
     def test_blocking_python(self):
         self.check(lambda *words: self.run_sender(sys.executable, "-Bc", BLOCKING, *words))
@@ -183,7 +193,7 @@ class Success(TestCase):
 
     def test_the_command(self):
         self.check(lambda to, data, reply_to: self.run_without_waiting_for_pools(
-            to, BINARY, "send", to, data, *["--reply-to", reply_to] * bool(reply_to)))
+            to, BINARY, "send", to, data, *["--reply-to", reply_to] * bool(reply_to), pools=("pool", "slots")))
 
     def test_a_write_under_svc(self):
         def write(to, data, reply_to):

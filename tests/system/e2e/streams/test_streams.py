@@ -42,6 +42,7 @@ class Streams(TestCase):
         ports = "".join(f'\n      - {{listen: "{self.host}:{self.forwarded}", to: {to}}}' for to in forwards)
         return f"""\
 streams: {{patience: {PATIENCE}s}}
+calls: {{wait: 1s}}
 machines:
   a:
     forwards: {ports or "[]"}
