@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <string_view>
 
 #include "base/bytes.h"
@@ -61,6 +62,17 @@ inline bool is_utf8(std::string_view text) {
         text.remove_prefix(size);
     }
     return true;
+}
+
+// Each byte that is no part of a character becomes U+FFFD.
+inline std::string as_utf8(std::string_view text) {
+    std::string valid;
+    while (!text.empty()) {
+        const std::size_t size = first_code_point(text).size;
+        valid += size == 0 ? "\xef\xbf\xbd" : text.substr(0, size);
+        text.remove_prefix(size == 0 ? 1 : size);
+    }
+    return valid;
 }
 
 inline bool is_utf8(ByteView bytes) {

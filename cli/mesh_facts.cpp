@@ -216,12 +216,14 @@ void print_call_hint(client::Client& router, const std::string& destination,
     if (!services) {
         return;
     }
-    std::string hint = console::misspelling_hint(*services, destination);
+    const auto way = explain(router, destination, timeout);
+    if (!way) {
+        return;
+    }
+    std::string hint = console::misspelling_hint(*services, destination, *way);
     if (hint.empty() && code == "timeout") {
-        if (const auto way = explain(router, destination, timeout)) {
-            hint = console::busy_instance_hint(*services, destination,
-                                               console::text_at(*way, "policy"));
-        }
+        hint =
+            console::busy_instance_hint(*services, destination, console::text_at(*way, "policy"));
     }
     if (!hint.empty()) {
         complain(hint);

@@ -475,7 +475,9 @@ Checked parse_deployment(std::string_view text) {
     if (const YamlNode* node = section.find("machines")) {
         machines = read_machines(*node, section.find("seeds"), defaults, problems);
     } else if (section.is_map() || root->kind == YamlNode::Kind::null) {
-        problems.add(root->place, "expected `machines:`, a map of the machines of the mesh");
+        problems.add(root->place,
+                     std::string("expected `machines:`, a map of the machines of the mesh") +
+                         (section.is_map() ? "" : ", or `routes:` in a routing file"));
     }
     Mesh mesh(std::move(machines), problems);
     mesh.check();

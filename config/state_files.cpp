@@ -117,6 +117,10 @@ const Json::array_t& rows_at(const Json& state, const char* key) {
     return state.at(key).get_ref<const Json::array_t&>();
 }
 
+std::uint64_t term_at(const Json& row, const char* key) {
+    return std::min(row.at(key).get_ref<const std::uint64_t&>(), envelope::PrimaryTerm::most);
+}
+
 base::Result<services::Decisions> decisions_of(const Json& state) {
     services::Decisions all{.file_policies = state.at("filePolicies"),
                             .drains_all = state.at("drainsAll"),
@@ -148,6 +152,18 @@ base::Result<services::Decisions> decisions_of(const Json& state) {
                                  .is_unhealthy = row.at("unhealthy")});
         all.instances.back().own =
             envelope::OwnValues::of(row.value("own", std::vector<std::string>()));
+    }
+    for (const Json& row : state.value("claims", Json::array())) {
+        all.claims[{row.at("service"), row.at("address")}] = {
+            .primary = {.term = term_at(row, "term"), .after = term_at(row, "afterTerm")},
+            .standby_term = term_at(row, "standbyTerm")};
+    }
+    for (const Json& row : state.value("promotions", Json::array())) {
+        all.promotions[row.at("service")] = {
+            .term = term_at(row, "term"),
+            .after = term_at(row, "afterTerm"),
+            .server = row.at("server").get_ref<const std::uint64_t&>(),
+            .has_other_machine = row.at("hasOtherMachine")};
     }
     return all;
 }
@@ -233,10 +249,28 @@ std::string decisions_text(const services::Decisions& decisions) {
             instances.back()["own"] = instance.own.names();
         }
     }
+    Json claims = Json::array();
+    for (const auto& [server, claim] : decisions.claims) {
+        claims.push_back({{"service", server.first},
+                          {"address", server.second},
+                          {"term", claim.primary.term},
+                          {"afterTerm", claim.primary.after},
+                          {"standbyTerm", claim.standby_term}});
+    }
+    Json promotions = Json::array();
+    for (const auto& [service, latest] : decisions.promotions) {
+        promotions.push_back({{"service", service},
+                              {"term", latest.term},
+                              {"afterTerm", latest.after},
+                              {"server", latest.server},
+                              {"hasOtherMachine", latest.has_other_machine}});
+    }
     return state_text({{"format", state_format},
                        {"policies", std::move(policies)},
                        {"filePolicies", decisions.file_policies},
                        {"instances", std::move(instances)},
+                       {"claims", std::move(claims)},
+                       {"promotions", std::move(promotions)},
                        {"drainsAll", decisions.drains_all},
                        {"keepsRelaying", decisions.keeps_relaying}});
 }

@@ -141,7 +141,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.service }} has several primaries, and each gets writes."
+          summary: "{{ $labels.service }} has several primaries."
 
       - alert: JetwayBreakerOpen
         expr: max by (service) (max_over_time(jetway_service_open_breakers[2m])) > 0

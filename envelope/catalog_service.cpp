@@ -49,6 +49,10 @@ bool read_catalog_key(Cursor& cursor, std::string_view key, CatalogService& entr
         return cursor.read_unsigned(entry.policy_revision) &&
                entry.policy_revision <= max_policy_revision;
     }
+    if (key == "term" || key == "afterTerm") {
+        std::uint64_t& term = key == "term" ? entry.primary.term : entry.primary.after;
+        return cursor.read_unsigned(term) && term <= PrimaryTerm::most;
+    }
     known = false;
     return true;
 }
@@ -108,7 +112,8 @@ void append_catalog_service(base::Bytes& to, const CatalogService& entry) {
     const bool is_standby = entry.health == Health::standby;
     const std::string_view reason = is_standby ? reason_standby : entry.reason;
     packer.map(3 + optional_service_keys(entry.service) + (entry.address.empty() ? 0U : 1U) +
-               (reason.empty() ? 0U : 1U) + (entry.policy.empty() ? 0U : 2U));
+               (reason.empty() ? 0U : 1U) + (entry.policy.empty() ? 0U : 2U) +
+               (entry.primary.term == 0 ? 0U : 2U));
     append_service_keys(packer, entry.service);
     packer.text("instance").number(entry.instance);
     packer.text("health").text(health_name(is_standby ? Health::unhealthy : entry.health));
@@ -121,6 +126,10 @@ void append_catalog_service(base::Bytes& to, const CatalogService& entry) {
     if (!entry.policy.empty()) {
         packer.text("policy").text(entry.policy);
         packer.text("policyRevision").number(entry.policy_revision);
+    }
+    if (entry.primary.term != 0) {
+        packer.text("term").number(entry.primary.term);
+        packer.text("afterTerm").number(entry.primary.after);
     }
 }
 

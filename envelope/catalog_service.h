@@ -20,6 +20,16 @@ inline constexpr std::size_t max_policy = 2'048;
 inline constexpr std::size_t max_reason = 128;
 inline constexpr std::uint64_t max_policy_revision = std::uint64_t{1} << 53U;
 
+// When a server has become the primary of its service (docs/protocol.md, "Primaries").
+struct PrimaryTerm {
+    static constexpr std::uint64_t most = std::uint64_t{1} << 53U;
+
+    std::uint64_t term = 0;   // 0 if it doesn't claim to be one
+    std::uint64_t after = 0;  // it was promoted later than all primaries up to this term
+
+    friend bool operator==(const PrimaryTerm&, const PrimaryTerm&) = default;
+};
+
 // One instance of a service, as a catalog lists it.
 struct CatalogService {
     ServiceEntry service;
@@ -29,6 +39,7 @@ struct CatalogService {
     std::string reason{};   // why it is unhealthy, if that is known
     std::string policy{};   // the service's policy, if it was set at this machine
     std::uint64_t policy_revision = 0;  // of `policy`, at most max_policy_revision
+    PrimaryTerm primary{};
 
     friend bool operator==(const CatalogService&, const CatalogService&) = default;
 };

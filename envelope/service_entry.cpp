@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "base/utf8.h"
 #include "envelope/address.h"
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
@@ -75,6 +76,11 @@ Result<ServiceEntry> read_service(Cursor& cursor, bool sends_defaults) {
         return bad(
             "a service's name has 1 to 128 of the characters A-Z a-z 0-9 . _ - and starts with a "
             "letter or digit");
+    }
+    if (!base::is_utf8(entry.version) ||
+        !std::ranges::all_of(entry.capabilities,
+                             [](const std::string& one) { return base::is_utf8(one); })) {
+        return bad("a service's `version` and `capabilities` must be UTF-8 text");
     }
     if (reserved_name(entry.name)) {
         return bad("the name `" + entry.name + "` is reserved");

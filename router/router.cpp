@@ -663,6 +663,7 @@ void Router::refresh() {
     const std::uint64_t domains = table_.domains_version();
     table_.update(gossip_, services_, &availability_, now_);
     stream_ends_.on_table_changed();
+    has_new_state_ |= table_.promotions().take_changed();
     has_new_domains_ = has_new_domains_ || domains != table_.domains_version();
     forwarding_.on_table_changed(now_);
     for (const LinkId link : peering_.suspects()) {

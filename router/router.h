@@ -446,6 +446,7 @@ private:
 
     Options options_;
     base::Instant now_;
+    base::Instant started_at_ = now_;
     ConnectionTable connections_;
     services::LocalServices services_;
     gossip::Gossip gossip_;

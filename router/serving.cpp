@@ -238,6 +238,7 @@ base::Result<void> Router::upload_document(const ControlRequest& request) {
 
 void Router::restore(const services::Decisions& decisions, base::Instant now) {
     begin_call(now);
+    table_.promotions().restore(decisions.promotions);
     services_.restore(decisions, now);
     records_.review_policies();
     services_commanded();
@@ -289,6 +290,22 @@ base::Result<void> Router::ask_all(const std::vector<ControlRequest>& requests, 
 void Router::on_probed(const services::InstanceKey& instance, ProbeOutcome outcome,
                        std::string_view why, base::Instant now) {
     begin_call(now);
+    if (services::tells_role(outcome)) {
+        // A machine that has rebooted must first hear whether another server was promoted meanwhile.
+        constexpr base::Duration mesh_timeout = std::chrono::seconds(8);
+        refresh();
+        if (outcome == ProbeOutcome::primary && now < started_at_ + mesh_timeout &&
+            table_.promotions().awaits_other_machine(instance.first)) {
+            return services_.probe_again(instance, now + std::chrono::milliseconds(200));
+        }
+        const ServiceEntry* service = table_.service(instance.first);
+        const services::KnownTerms known{
+            .latest = table_.promotions().latest_term(instance.first),
+            .clock = options_.incarnation +
+                     static_cast<std::uint64_t>((now - started_at_) / std::chrono::milliseconds(1)),
+            .has_primary = service != nullptr && std::ranges::any_of(service->offers, &Offer::up)};
+        has_new_state_ |= services_.note_claim(instance, outcome, known, now);
+    }
     services_.on_probed(instance, outcome, why, now);
     if (outcome == ProbeOutcome::standby) {
         stream_ends_.close_demoted(instance);

@@ -101,7 +101,11 @@ private:
             return on_failure(text.error());
         }
         for (std::size_t i = 0; i < text->size() && !is_stopping_; ++i) {
-            (*text)[i] == '\n' ? publish_line() : line_.push_back((*text)[i]);
+            const char c = (*text)[i];
+            const bool is_cr = c == '\r' && !options_.payload.raw;
+            if (!std::exchange(is_after_cr_, is_cr) || c != '\n') {
+                c == '\n' || is_cr ? publish_line() : line_.push_back(c);
+            }
         }
         if (line_.size() > line_bytes_max) {
             on_failure({"too-large", "a line has more than 64 MiB"});
@@ -115,7 +119,6 @@ private:
         ++line_number_;
         if (!options_.payload.raw) {
             line_.erase(0, line_.size() - base::without_mark(line_).size());
-            line_.resize(line_.size() - (line_.ends_with('\r') ? 1 : 0));
         }
         if (const auto data = pack_payload(line_, options_.payload.json, options_.payload.raw)) {
             publish(*data);
@@ -184,6 +187,7 @@ private:
     io::Signals signals_;
     base::TextDecoder decoder_;
     std::string line_;
+    bool is_after_cr_ = false;
     std::uint64_t line_number_ = 0;
     std::size_t unconfirmed_ = 0;  // batches
     bool has_batch_ = false;

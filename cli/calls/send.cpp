@@ -1,6 +1,4 @@
 // `jetway send`, and `jetway request`, which waits for the answer.
-#include <fcntl.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
@@ -208,13 +206,6 @@ struct RequestOptions {
     bool newline = false;
 };
 
-// A script that reads lines has a pipe, or appends to a file.
-bool is_stdout_new_file() {
-    struct stat found {};
-    return ::fstat(STDOUT_FILENO, &found) == 0 && S_ISREG(found.st_mode) && found.st_size == 0 &&
-           (::fcntl(STDOUT_FILENO, F_GETFL) & O_APPEND) == 0;
-}
-
 class Requester {
 public:
     Requester(client::Client& client, const RequestOptions& options, const base::Bytes& data,
@@ -320,23 +311,12 @@ public:
     }
 
 private:
-    // Whether the answer is a file's content. A short line, such as a checksum, is none: a loop can
-    // collect several of them in one file.
+    // Whether the answer must get no newline.
     bool is_exact(base::ByteView data) const {
-        constexpr std::size_t max_line_size = 256;
-        if (options_.newline) {
-            return false;
-        }
         std::string_view text;
-        if (options_.no_newline || !envelope::Cursor(data).read_text(text) ||
-            text.find('\0') != std::string_view::npos) {
-            return true;
-        }
-        const PayloadOptions& input = options_.payload;
-        return input.raw && (!input.has_data || input.data == "-") &&
-               options_.envelope.count == 1 && is_stdout_new_file() &&
-               (text.size() > max_line_size || text.find('\n') != std::string_view::npos ||
-                text.size() == show_exactly(fields_.data).size());
+        return !options_.newline && (options_.no_newline || options_.payload.raw ||
+                                     !envelope::Cursor(data).read_text(text) ||
+                                     text.find('\0') != std::string_view::npos);
     }
 
     void show_one(const envelope::EnvelopeView& answer, base::Duration took) const {
@@ -400,7 +380,7 @@ void add_request(CLI::App& verb, Context& context) {
         "line for each machine, with @** for each instance; the exit code is 7 if some did not\n"
         "answer. With --reply-to it does what `jetway send` does. Ctrl-C cancels the request.\n\n"
         "A string that lacks a final newline gets one, unless it contains a NUL byte, or you\n"
-        "give --no-newline, or it is the content of a file: `--raw <IN >OUT`.\n\n"
+        "give --raw or --no-newline.\n\n"
         "--stream sends input of any length, and prints the answer as it comes. --timeout is then\n"
         "for the handler to begin. The exit code is 0 only if the whole answer has come.\n\n"
         "Examples:\n"

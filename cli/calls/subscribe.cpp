@@ -233,10 +233,6 @@ private:
 };
 
 int run_subscribe(const SubscribeOptions& options) {
-    if (const std::string warning = detail::warning_of_filter(options.filter.text);
-        !warning.empty()) {
-        complain(warning);
-    }
     client::Runtime runtime;
     int exit_code = exit_yes;
     const base::Instant deadline = end_of(runtime, options);

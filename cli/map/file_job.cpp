@@ -213,8 +213,9 @@ void FileJob::on_exit(const base::Result<base::Bytes>& result) {
         worker_.budget.on_full(item_.size);
         return fail({"unfit", "the worker's $TMPDIR is full: No space left on device"});
     }
-    if (!result) {
-        return fail(result.error());
+    if (const base::Result<void> whole = result ? files_->check_left_behind() : result.error();
+        !whole) {
+        return fail(whole.error());
     }
     worker_.run_time = std::max<base::Duration>(
         {worker_.loop.now() - since_, worker_.run_time * 7 / 8, std::chrono::milliseconds(1)});
@@ -245,8 +246,7 @@ void FileJob::on_output(base::Result<SentFile> output) {
     }
     output_ = std::move(*output);
     worker_.budget.on_output(item_.size, output_.size * (item_.wants_folder ? 2 : 1));
-    result_ = {.form = MapMessage::Form::bytes,
-               .left_behind = worker_.has_paths ? files_->left_behind() : ""};
+    result_ = {.form = MapMessage::Form::bytes};
     send_result(0);
 }
 

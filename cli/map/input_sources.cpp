@@ -129,6 +129,7 @@ std::optional<MapInput> InputFiles::next_of_folder() {
         return unreadable_input(path.parent_path(), failed);
     }
     if (path.filename().string().starts_with('.')) {
+        hidden_ = path;
         return std::nullopt;
     }
     if (entry.is_regular_file(failed)) {

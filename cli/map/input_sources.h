@@ -18,6 +18,8 @@ public:
     std::optional<MapInput> next();
     // The last entry that was left out because it is no file.
     const std::string& irregular() const { return irregular_; }
+    // The same for an entry whose name begins with a dot.
+    const std::string& hidden() const { return hidden_; }
 
 private:
     std::optional<MapInput> next_of_folder();
@@ -30,6 +32,7 @@ private:
     std::size_t next_path_ = 0;
     std::vector<std::filesystem::directory_iterator> folders_;  // the innermost last
     std::string irregular_;
+    std::string hidden_;
 };
 
 class InputLines {

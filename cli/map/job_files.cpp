@@ -122,7 +122,13 @@ std::function<base::Result<SentFile>()> JobFiles::output_opener() const {
     };
 }
 
-std::string JobFiles::left_behind() const {
+base::Error JobFiles::further_file(const std::string& name) {
+    return {"failed",
+            "the command has also written " + console::printable(name) +
+                ". Remove such files, or use `map --folders` and write them into $JETWAY_OUT"};
+}
+
+base::Result<void> JobFiles::check_left_behind() const {
     constexpr std::size_t name_bytes_max = 40;
     std::error_code failed;
     for (std::filesystem::directory_iterator entry(folder_, failed), end; !failed && entry != end;
@@ -130,7 +136,7 @@ std::string JobFiles::left_behind() const {
         const std::string name = entry->path().filename();
         if (entry->path() != input_path_ && entry->path() != output_path_ &&
             !name.starts_with('.')) {
-            return console::printable(name.substr(0, name_bytes_max));
+            return further_file(name.substr(0, name_bytes_max));
         }
     }
     return {};

@@ -29,8 +29,9 @@ public:
     // Returns a function that opens the output. For a folder, that takes long, and any thread may call it.
     std::function<base::Result<SentFile>()> output_opener() const;
     const std::string& output_path() const { return output_path_; }
-    // The name of a file that the command has written beside its output, or nothing.
-    std::string left_behind() const;
+    // Fails if the command has written a file beside its output, which would be lost.
+    base::Result<void> check_left_behind() const;
+    static base::Error further_file(const std::string& name);
     bool is_disk_full() const;
 
 private:

@@ -71,9 +71,9 @@ int run_map_calls(const MapOptions& options, MapInputs& inputs, client::Client& 
         exit_code = exit_code_of(failure->code);
     } else if (exit_code != exit_yes) {
         report.remark("interrupted: the inputs that aren't counted below are not done");
-    } else {
-        report.clear_bar();
-        inputs.report_outdated();
+    } else if (report.clear_bar(); !report.has_failures() && inputs.report_outdated() > 0) {
+        complain("those outputs are out of date: the same command makes them again");
+        exit_code = exit_negative;
     }
     const int of_inputs = report.finish(inputs.skipped());
     return exit_code != exit_yes ? exit_code : of_inputs;
@@ -149,7 +149,7 @@ void add_map(CLI::App& verb, Context& context) {
     verb.footer(
         "Each file is one job. Without files, each line of stdin is one, and the results go to\n"
         "stdout in the same order. An output appears only when it is whole, and inputs that\n"
-        "have one are skipped. So the same command resumes an interrupted run.\n\n"
+        "have a current one are skipped. So the same command resumes an interrupted run.\n\n"
         "Examples:\n"
         "  jetway map encode videos --out done --suffix .mp4 --retries 2\n"
         "  jetway map upper < words.txt");
@@ -178,24 +178,21 @@ void add_map(CLI::App& verb, Context& context) {
                   "$JETWAY_OUT and each output are folders")
         ->needs(out);
     verb.add_flag("--update", options->updates,
-                  "make an output again if its input or a header has changed")
+                  "also replace an older output that has no record of its input")
         ->needs(out);
     verb.add_flag("--newline", options->keeps_newline,
-                  "send each line with a newline, as the shell's `read` needs");
+                  "give a library's handler each line with a newline, as a command gets it");
     verb.add_flag("--strict", options->is_strict,
-                  "fail if inputs keep changing or disappear, if --out is replaced, or if the "
-                  "lines are UTF-16");
+                  "fail if inputs disappear, if --out is replaced, or if the lines are UTF-16");
     add_headers(verb, options->headers);
     verb.add_flag("--json", options->json, "print a line of JSON for each input");
     add_router_options(verb, *router);
     verb.get_option("--timeout")->description("how long to wait for the router");
     verb.callback([options, router, &context] {
         if (std::string& suffix = options->suffix;
-            !suffix.empty() && suffix.find('.') == std::string::npos) {
+            !suffix.empty() && (suffix.find('.') == std::string::npos ||
+                                std::isalnum(static_cast<unsigned char>(suffix[0])) != 0)) {
             suffix.insert(0, 1, '.');
-        } else if (std::isalnum(static_cast<unsigned char>(suffix[0])) != 0) {
-            complain("the output of a.txt is named a" + suffix + ". For a." + suffix +
-                     ", write --suffix ." + suffix);
         }
         context.exit_code = run_map(*options, *router);
     });

@@ -8,10 +8,12 @@
 
 #include "cli/calls/payload.h"
 #include "cli/map/disk.h"
+#include "cli/map/job_files.h"
 #include "cli/options.h"
 #include "envelope/address.h"
 #include "envelope/packer.h"
 #include "faces/console/text.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::cli {
 
@@ -149,7 +151,7 @@ void MapCall::give(MapTask next, const Transfer& admitted) {
     const MapOptions& options = caller_.options;
     const MapInput& input = task.emplace(std::move(next)).input;
     enter(Phase::working);
-    const bool is_kept = !greeting_.key.empty();
+    const bool is_kept = !greeting_.key.empty();  // the worker runs a command
     MapMessage item{.form = MapMessage::Form::bytes,
                     .has_acks = greeting_.has_acks,
                     .suffix = console::printable(options.suffix),
@@ -175,7 +177,7 @@ void MapCall::give(MapTask next, const Transfer& admitted) {
         item.name = console::printable(path.stem().extension().string().substr(0, 8) +
                                        path.extension().string().substr(0, 32));
         item.size = input_.size = static_cast<std::uint64_t>(found.st_size);
-    } else if (const std::string line = input.text + (options.keeps_newline ? "\n" : "");
+    } else if (const std::string line = input.text + (is_kept || options.keeps_newline ? "\n" : "");
                console::is_utf8(line)) {
         item.form = MapMessage::Form::value;
         envelope::Packer(item.content).text(line);
@@ -232,7 +234,9 @@ void MapCall::on_message(const MapMessage& message) {
 void MapCall::on_result(const MapMessage& message) {
     form_ = message.form;
     is_unfit_ = message.is_unfit;
-    result.left_behind = message.left_behind;
+    if (!message.left_behind.empty()) {  // a worker of 0.6.0 doesn't fail the input itself
+        return end(Ending::failed, JobFiles::further_file(message.left_behind));
+    }
     download.size = download.arrived + message.size + message.content.size();
     download.moved_at = caller_.loop.now();
     download.allowed = download_paused_at_ =
@@ -275,7 +279,7 @@ void MapCall::on_content(base::ByteView bytes, bool is_last) {
     }
     if (is_last) {
         channel_->end();
-        // A log never stops growing, so its last output is kept. The end of the map names it.
+        // A log never stops growing, so its last output is kept. The map then fails at its end.
         const bool is_kept_anyway =
             !caller_.options.is_strict && task->changes + 1 >= MapTask::changes_max;
         if (const std::string stamp =
@@ -324,8 +328,9 @@ void MapCall::on_small_result() {
 void MapCall::store(base::ByteView bytes, bool is_last) {
     if (!output_) {
         output_ = std::make_shared<OutputFile>(
-            task->input.output, OutputFile::Options{stamp_, caller_.options.has_folder_outputs,
-                                                    caller_.options.updates});
+            task->input.output,
+            OutputFile::Options{stamp_, caller_.options.has_folder_outputs,
+                                !io::is_missing(task->input.output), input_.file});
     }
     if (const base::Result<void> written = output_->write(bytes); !written) {
         return on_unwritable(written.error());

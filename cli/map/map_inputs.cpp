@@ -6,7 +6,6 @@
 
 #include "cli/map/output_file.h"
 #include "cli/output.h"
-#include "faces/console/text.h"
 #include "runtime/io/files/file.h"
 
 namespace jetway::cli {
@@ -50,7 +49,7 @@ bool MapInputs::needs_run(MapInput& input) const {
         return true;
     }
     if (has_output(input)) {
-        const bool is_due = options_.updates && is_outdated(input, options_);
+        const bool is_due = is_outdated(input, options_);
         if (options_.has_folder_outputs && !has_stamp(input.output)) {
             if (std::error_code ignored; std::filesystem::is_empty(input.output, ignored)) {
                 return true;
@@ -60,6 +59,10 @@ bool MapInputs::needs_run(MapInput& input) const {
                                                input.output +
                                                ": remove it yourself if it may be replaced"};
             }
+        } else if (is_due && !options_.updates && !has_stamp(input.output)) {
+            input.problem = {"exists", input.output +
+                                           " is no newer than its input, and nothing shows that a "
+                                           "map has made it: --update replaces it"};
         }
         return is_due;
     }
@@ -175,6 +178,9 @@ base::Result<void> MapInputs::survey() {
         complain(std::string(options_.list.empty() ? "" : "listed folders, ") +
                  "links to folders and special files are left out, such as " + all.irregular());
     }
+    if (!all.hidden().empty()) {
+        complain("names that begin with a dot are left out, such as " + all.hidden());
+    }
     files_.emplace(options_, listed_);
     return {};
 }
@@ -189,27 +195,20 @@ std::optional<MapInput> MapInputs::next() {
             return one;
         }
         ++skipped_;
-        outdated_lines_ += lines_ && is_outdated(*one, options_) ? 1U : 0U;
     }
     has_ended_ = true;
     return std::nullopt;
 }
 
-void MapInputs::report_outdated() const {
+std::uint64_t MapInputs::report_outdated() const {
     constexpr std::uint64_t named_max = 20;
-    std::uint64_t count = outdated_lines_;
+    std::uint64_t count = 0;
     for (InputFiles all(options_, listed_); const std::optional<MapInput> one = all.next();) {
         if (has_output(*one) && is_outdated(*one, options_) && ++count <= named_max) {
-            complain(one->text + " or --header has changed since " + one->output + " was made");
+            complain(one->text + " has changed since " + one->output + " was made");
         }
     }
-    if (count > 0) {
-        complain(console::format_plural(count, "output") + " may be out of date" +
-                 (options_.updates
-                      ? ""
-                      : ": the same command with --update replaces such outputs. If these "
-                        "are other inputs with the same names, choose another --out instead"));
-    }
+    return count;
 }
 
 }  // namespace jetway::cli

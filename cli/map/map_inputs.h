@@ -15,8 +15,8 @@ public:
     base::Result<void> survey();
     // Returns nothing at the end, or while no line has come.
     std::optional<MapInput> next();
-    // Names the inputs that have changed since their outputs were made.
-    void report_outdated() const;
+    // Names the inputs that have changed since their outputs were made, and counts them.
+    std::uint64_t report_outdated() const;
 
     bool has_ended() const { return lines_ ? lines_->has_ended() : has_ended_; }
     std::uint64_t known_left() const { return lines_ ? lines_->known_left() : known_left_; }
@@ -40,7 +40,6 @@ private:
     std::uint64_t unvisited_ = 0;  // with those that have an output
     std::uint64_t surveyed_skips_ = 0;
     std::uint64_t skipped_ = 0;  // at their turn: another map may have made their outputs by then
-    std::uint64_t outdated_lines_ = 0;
     bool has_ended_ = false;
 };
 

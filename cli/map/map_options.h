@@ -20,8 +20,8 @@ struct MapOptions {
     services::MapRule::Options rule{.retries_rejected = true};
     base::Duration run_timeout{};  // of the pool
     bool has_folder_outputs = false;
-    bool updates = false;
-    bool keeps_newline = false;
+    bool updates = false;        // also outputs without a stamp
+    bool keeps_newline = false;  // also for handlers
     bool is_strict = false;  // what would be a warning about inputs or `--out` is a failure
     bool json = false;
 

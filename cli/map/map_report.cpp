@@ -76,16 +76,8 @@ void MapReport::on_done(const MapTask& task, const std::string& worker, MapResul
     if (result.is_empty && empty_++ == 0) {
         first_empty_ = input.text.substr(0, 200);
     }
-    if (!result.left_behind.empty() && incomplete_++ == 0) {
-        remark("the command has also written " + result.left_behind +
-               ", which is dropped. If you need such files, use --folders, and write them into "
-               "$JETWAY_OUT");
-    }
     if (options_.json) {
         envelope::Json row{{"input", input.text}, {"ok", true}, {"worker", worker}};
-        if (!result.left_behind.empty()) {
-            row["leftBehind"] = result.left_behind;
-        }
         if (!input.output.empty()) {
             row["output"] = input.output;
         } else if (console::is_utf8(content)) {
@@ -211,14 +203,7 @@ int MapReport::finish(std::uint64_t skipped) {
         complain(
             std::to_string(empty_) +
             (empty_ == 1 ? " output is empty: that of " : " outputs are empty, such as that of ") +
-            first_empty_ +
-            (options_.has_files() || options_.keeps_newline
-                 ? ""
-                 : ". A command that uses `read` needs --newline"));
-    }
-    if (incomplete_ > 0) {
-        complain("the further files of " + console::format_plural(incomplete_, "input") +
-                 " were dropped: see --folders");
+            first_empty_);
     }
     complain(std::to_string(done_) + " done, " + std::to_string(failed_) + " failed" +
              (skipped > 0 ? ", " + std::to_string(skipped) + " had an output already" : ""));

@@ -32,7 +32,6 @@ struct MapTask {
 struct MapResult {
     std::string content{};  // if it has no output file
     bool is_empty = true;
-    std::string left_behind{};
 };
 
 class MapReport {
@@ -57,6 +56,7 @@ public:
     void remark(const std::string& line);
     bool is_bar_due(base::Instant now) const { return has_bar_ && now >= next_bar_; }
     void show(const Progress& progress, base::Instant now);
+    bool has_failures() const { return failed_ > 0; }
     // Lists the failures, and returns the exit code.
     int finish(std::uint64_t skipped);
     // True while too many results wait for an earlier line.
@@ -85,7 +85,6 @@ private:
     std::set<std::string> shown_kinds_;
     std::uint64_t empty_ = 0;
     std::string first_empty_;
-    std::uint64_t incomplete_ = 0;  // their commands have left files behind
     bool has_usage_error_ = false;
     bool can_retry_ = false;
     bool has_bare_failure_ = false;

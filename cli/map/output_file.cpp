@@ -18,9 +18,50 @@ namespace jetway::cli {
 namespace {
 
 constexpr const char* stamp_attribute = "user.jetway.input";
+constexpr const char* content_attribute = "user.jetway.content";
 
 base::Result<void> disk_result(int returned) {
     return returned >= 0 ? base::Result<void>() : last_disk_error();
+}
+
+std::string attribute_of(const std::string& path, const char* name) {
+    std::array<char, 160> value{};
+    return ::getxattr(path.c_str(), name, value.data(), value.size() - 1) > 0 ? value.data() : "";
+}
+
+// It changes with every write, whatever a program does to the file's times.
+std::string inode_of(int file) {
+    struct stat found {};
+    ::fstat(file, &found);
+    return std::to_string(found.st_ino) + "-" + std::to_string(found.st_ctim.tv_sec) + "-" +
+           std::to_string(found.st_ctim.tv_nsec);
+}
+
+// The inode, a blank, and a hash of the hashes of all blocks.
+std::string content_of(int file) {
+    const std::string inode = inode_of(file);
+    base::Bytes hashes;
+    base::Bytes block(std::size_t{256} << 10U);
+    for (ssize_t size = 0, at = 0; (size = ::pread(file, block.data(), block.size(), at)) > 0;
+         at += size) {
+        base::append(hashes, envelope::sha256({block.data(), static_cast<std::size_t>(size)}));
+    }
+    return inode + " " + envelope::sha256_hex(hashes).substr(0, 32);
+}
+
+// A copy of the input has the same content, and the output then notes its inode.
+bool has_other_content(const MapInput& input) {
+    const std::string noted = attribute_of(input.output, content_attribute);
+    const io::Descriptor file(::open(input.text.c_str(), O_RDONLY | O_CLOEXEC));
+    if (noted.empty() || noted.starts_with(inode_of(file.get()) + " ")) {
+        return false;
+    }
+    const std::string found = content_of(file.get());
+    if (!noted.ends_with(found.substr(found.find(' ')))) {
+        return true;
+    }
+    ::setxattr(input.output.c_str(), content_attribute, found.data(), found.size(), 0);
+    return false;
 }
 
 }  // namespace
@@ -45,13 +86,22 @@ bool has_stamp(const std::string& output) {
 }
 
 bool is_outdated(const MapInput& input, const MapOptions& options) {
-    std::array<char, 128> stamp{};
-    if (::getxattr(input.output.c_str(), stamp_attribute, stamp.data(), stamp.size() - 1) > 0) {
-        return stamp.data() != stamp_of(input, options);
+    if (const std::string stamp = attribute_of(input.output, stamp_attribute); !stamp.empty()) {
+        return stamp != stamp_of(input, options) ||
+               (options.has_files() && has_other_content(input));
     }
     std::error_code ignored;
-    return options.has_files() && std::filesystem::last_write_time(input.text, ignored) >
+    return options.has_files() && std::filesystem::last_write_time(input.text, ignored) >=
                                       std::filesystem::last_write_time(input.output, ignored);
+}
+
+void OutputFile::set_stamp(int output) const {
+    if (::fsetxattr(output, stamp_attribute, options_.stamp.data(), options_.stamp.size(), 0) ==
+            0 &&
+        options_.input) {
+        const std::string content = content_of(options_.input->get());
+        ::fsetxattr(output, content_attribute, content.data(), content.size(), 0);
+    }
 }
 
 OutputFile::~OutputFile() {
@@ -119,7 +169,7 @@ base::Result<void> OutputFile::write(base::ByteView bytes) {
 
 base::Result<void> OutputFile::commit_file() {
     const int file = file_->get();
-    ::fsetxattr(file, stamp_attribute, options_.stamp.data(), options_.stamp.size(), 0);
+    set_stamp(file);
     const bool is_unnamed = hidden_paths_.empty();
     base::Result<void> done =
         sync_and_close(is_unnamed ? ::fcntl(file, F_DUPFD_CLOEXEC, 3) : file_->release());
@@ -149,7 +199,7 @@ base::Result<void> OutputFile::commit_folder() {
         return made.error();
     }
     const std::string& folder = *made;
-    ::setxattr(folder.c_str(), stamp_attribute, options_.stamp.data(), options_.stamp.size(), 0);
+    set_stamp(io::Descriptor(::open(folder.c_str(), O_RDONLY | O_CLOEXEC)).get());
     done = unpack_folder(file_->get(), folder);
     if (std::error_code ignored; done && std::filesystem::is_directory(path_, ignored) &&
                                  !std::filesystem::is_empty(path_, ignored)) {

@@ -1,8 +1,11 @@
 // OutputFile: an output of a map, which gets its name only when it is whole and on disk.
 //
 // Its *stamp* says what it was made from. That is the extended attribute `user.jetway.input`, so
-// that `--out` has nothing but outputs.
+// that `--out` has nothing but outputs. Another file can have the same size and time, so
+// `user.jetway.content` has the input's hash. The input is read again only if its inode has changed.
 #pragma once
+
+#include <memory>
 
 #include "base/bytes.h"
 #include "cli/map/map_options.h"
@@ -15,7 +18,7 @@ namespace jetway::cli {
 // If its path is gone, the stamp is that of the `opened` descriptor, or else empty.
 std::string stamp_of(const MapInput& input, const MapOptions& options, int opened = -1);
 bool has_stamp(const std::string& output);
-// True if the input's output was made from something else. Without a stamp, their times decide.
+// True if the input's output was made from something else. Without a stamp, it must be newer than its input.
 bool is_outdated(const MapInput& input, const MapOptions& options);
 
 class OutputFile {
@@ -24,6 +27,7 @@ public:
         std::string stamp{};
         bool is_folder = false;  // then write() takes its archive
         bool replaces = false;
+        std::shared_ptr<io::Descriptor> input{};  // null for a line
     };
 
     OutputFile(std::string path, Options options)
@@ -38,6 +42,7 @@ public:
     base::Result<void> commit();
 
 private:
+    void set_stamp(int output) const;
     base::Result<void> commit_file();
     base::Result<void> commit_folder();
     const std::string& new_hidden_path();

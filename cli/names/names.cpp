@@ -269,6 +269,19 @@ int fail_and_take_back(const std::string& why) {
     return taken ? exit_negative : fail("names", taken.error());
 }
 
+// The router or the watcher does that at its next poll.
+void await_hidden_fallback() {
+    const auto is_due = [] {
+        const base::Result<daemon::ResolvFile> file = daemon::ResolvFile::read();
+        return file && file->needs_fallback_change(true);
+    };
+    client::Runtime runtime;
+    const base::Instant until = runtime.now() + 3 * daemon::ResolvWatcher::poll_interval;
+    while (is_due() && runtime.now() < until) {
+        runtime.wait_until([] { return false; }, runtime.now() + std::chrono::milliseconds(20));
+    }
+}
+
 // Puts the file that was just written into effect, and checks the result.
 int activate(const Asker& asker, const config::NamesConfig& names, const DnsSample& before) {
     const bool carries_all = &asker == &resolved_with_servers_asker;
@@ -311,6 +324,7 @@ int activate(const Asker& asker, const config::NamesConfig& names, const DnsSamp
     } else if (!is_active) {
         print("Then check the result: getent hosts ns." + names.domain + "\n");
     } else if (mesh_names_resolve(names)) {
+        await_hidden_fallback();
         print("Names in " + names.domain + " resolve.\n");
     } else {
         return fail_and_take_back("the router answers at " + place + ", but ns." + names.domain +
@@ -415,7 +429,8 @@ int watch_setup(const NamesOptions& options) {
         if (const std::optional<names::Takeover>& record = resolv->record()) {
             const bool is_new = resolv->needs_domain(wanted.domain) &&
                                 resolv->is_taken_over_for(wanted) && is_domain_served(wanted);
-            watcher.on_poll(*resolv, is_new ? resolv->plan(wanted) : *record);
+            watcher.on_poll(*resolv, is_new ? resolv->plan(wanted) : *record,
+                            is_router_listening(record->router));
         } else if (server != askers.end()) {
             if (const base::Result<void> updated = update_drop_in(*server, wanted); !updated) {
                 complain("can't set the domain " + wanted.domain + ": " + updated.error().detail);
@@ -423,7 +438,7 @@ int watch_setup(const NamesOptions& options) {
             }
         } else if (const auto machine = read_names_machine(options, exit_code);
                    machine && resolv->is_taken_over_for(machine->names)) {
-            watcher.on_poll(*resolv, resolv->plan(machine->names));
+            watcher.on_poll(*resolv, resolv->plan(machine->names), false);
         } else {
             print("The router isn't set up in this machine's DNS, so there is nothing to watch.\n");
             return exit_code;
@@ -546,13 +561,6 @@ int set_up(const NamesOptions& options) {
     if (options.has_fallback && &asker != &programs_asker) {
         complain("warning: --fallback has no effect, because programs here ask " +
                  std::string(asker.unit));
-    } else if (!options.has_fallback && &asker == &programs_asker &&
-               resolv->plan(machine->names).has_fallback &&
-               !io::is_missing(options.root + "/etc/alpine-release")) {
-        complain(
-            "warning: Alpine's programs ask all DNS servers at once, and can miss mesh names. To "
-            "let them ask only the router, run `jetway names " +
-            options.file + " --apply --fallback off` while it runs");
     }
     if (options.apply) {
         return apply_setup(asker, *machine, resolv->original(), options);
@@ -612,7 +620,7 @@ void add_names(CLI::App& verb, Context& context) {
     verb.add_option_function<std::string>(
             "--fallback",
             [options](const std::string& value) { options->has_fallback = value == "on"; },
-            "whether programs may also ask the machine's other DNS servers; musl needs off")
+            "whether programs may also ask the machine's other DNS servers")
         ->check(CLI::IsMember({"on", "off"}))
         ->excludes(undo, verb.get_option("--watch"));
     verb.callback([options, file, undo, &context] {

@@ -8,6 +8,7 @@
 #include "runtime/daemon/dns/resolv_file.h"
 #include "runtime/daemon/dns/resolved_upstream.h"
 #include "runtime/io/lookup/lookup.h"
+#include "runtime/io/sockets/dialler.h"
 
 namespace jetway::cli {
 
@@ -131,6 +132,15 @@ RouterDns probe_router_dns(const config::NamesConfig& names, RouterDns wanted) {
         return found >= wanted;
     });
     return found;
+}
+
+bool is_router_listening(const std::string& host) {
+    client::Runtime runtime;
+    std::optional<bool> is_accepted;
+    const io::Dialler dialler(runtime.loop(), io::Endpoint::tcp(host, 53), std::chrono::seconds(1),
+                              [&](const auto& stream) { is_accepted = stream.has_value(); });
+    runtime.wait_until([&] { return is_accepted.has_value(); }, base::never);
+    return is_accepted.value_or(false);
 }
 
 bool mesh_names_resolve(const config::NamesConfig& names) {

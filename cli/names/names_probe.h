@@ -16,6 +16,9 @@ enum class RouterDns : std::uint8_t { silent, answers, forwards };
 // Asks the router until it does at least what is `wanted`, for a few seconds. Returns what it does.
 RouterDns probe_router_dns(const config::NamesConfig& names, RouterDns wanted);
 
+// True if a router has the DNS port at this address, even one that is held up.
+bool is_router_listening(const std::string& host);
+
 // True if a name of the mesh resolves within a few seconds, by way of /etc/resolv.conf.
 bool mesh_names_resolve(const config::NamesConfig& names);
 

@@ -32,6 +32,7 @@ struct NinepVerb {
     std::string path;
     std::string data;
     bool has_data = false;
+    bool writes = false;
     bool whole = false;       // rdwr: send all of stdin at once
     bool create = false;      // write: create the file
     bool keep = false;        // write: don't truncate the file
@@ -110,13 +111,12 @@ int at_path(const NinepVerb& verb, Use use) {
     }
     base::Result<Client::Found> found = client.walk(root->fid, verb.path);
     if (!found) {
-        client.clunk(root->fid);
         return fail_at(verb, found.error());
     }
     const int code = use(client, found->fid);
-    client.clunk(found->fid);
-    client.clunk(root->fid);
-    return code;
+    const base::Result<void> closed = client.clunk(found->fid);
+    static_cast<void>(client.clunk(root->fid));
+    return code != exit_yes || closed || !verb.writes ? code : fail_at(verb, closed.error());
 }
 
 int run_stat(const NinepVerb& verb) {
@@ -190,7 +190,7 @@ int run_ls(const NinepVerb& verb, bool colour) {
         base::Result<ninep::Opened> open = client.open(opened->fid, {.read = true});
         base::Result<std::vector<ninep::DirectoryEntry>> entries =
             open ? list(client, opened->fid) : open.error();
-        client.clunk(opened->fid);
+        static_cast<void>(client.clunk(opened->fid));
         if (!entries) {
             return fail_at(verb, entries.error());
         }
@@ -253,6 +253,7 @@ int run_read(const NinepVerb& verb) {
 int run_write(const NinepVerb& verb) {
     const std::string data = verb.has_data ? verb.data : whole_stdin();
     NinepVerb at = verb;
+    at.writes = true;
     std::string name;
     if (verb.create) {
         const std::size_t slash = verb.path.rfind('/');
@@ -298,6 +299,7 @@ int run_rdwr(const NinepVerb& verb) {
             }
             std::istringstream lines(*text);
             for (std::string line; code == exit_yes && std::getline(lines, line);) {
+                line.resize(line.size() - (line.ends_with('\r') ? 1 : 0));
                 code = once(std::string(base::without_mark(line)), true);
             }
         }
@@ -345,6 +347,11 @@ void add_server(CLI::App& verb, NinepVerb& options) {
                     "the 9P server: 9p://HOST:PORT[/PATH] or the path of a Unix socket; the router "
                     "by default")
         ->type_name("ADDRESS");
+    verb.add_option(
+            "--socket", options.server.socket,
+            "the router's Unix socket. By default $JETWAY_SOCKET, or the router of this host")
+        ->type_name("ADDRESS")
+        ->excludes("--at");
     verb.add_option("--aname", options.server.aname, "the tree to attach to, for example an export")
         ->type_name("NAME");
     verb.add_option("--user", options.server.user, "the user to attach as; you by default")
@@ -365,6 +372,7 @@ void add_ninep(CLI::App& group, Context& context) {
         "  jetway 9p read /svc/web/health\n"
         "  jetway 9p write /svc/route/ctl 'register web 9p://10.0.0.2:564/srv/web'\n"
         "  jetway 9p rdwr /svc/gpu-server/request 'hello'\n"
+        "  jetway 9p rdwr /svc/adder/json '[40, 2]'\n"
         "  jetway 9p tail /svc/route/events\n"
         "  jetway 9p ls -l /etc --at 9p://10.0.0.2:564 --aname /srv/web");
     const auto add = [&](const char* name, const char* what,

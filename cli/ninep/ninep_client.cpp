@@ -50,8 +50,8 @@ mounts::ConnectionOptions connection_options(const NinepOptions& options) {
 
 }  // namespace
 
-base::Result<std::string> find_svc() {
-    const base::Result<transport::Target> router = choose_router({}, read_environment());
+base::Result<std::string> find_svc(const std::string& socket) {
+    const base::Result<transport::Target> router = choose_router(socket, read_environment());
     if (!router) {
         return router.error();
     }
@@ -90,7 +90,7 @@ base::Result<void> NinepClient::dial(const io::Endpoint& to) {
 
 base::Result<mounts::Client::Root> NinepClient::connect() {
     if (options_.at.empty()) {
-        const base::Result<std::string> found = find_svc();
+        const base::Result<std::string> found = find_svc(options_.socket);
         if (!found) {
             return found.error();
         }
@@ -139,70 +139,65 @@ base::Result<mounts::Client::Root> NinepClient::attach_below(const std::string& 
         return root;
     }
     const base::Result<mounts::Client::Found> below = walk(root->fid, path);
-    clunk(root->fid);
+    static_cast<void>(clunk(root->fid));
+    router_root_ = ninep::no_fid;
     if (!below) {
         return below.error();
     }
     return mounts::Client::Root{below->fid, below->qids.back()};
 }
 
-base::Result<mounts::Client::Found> NinepClient::walk(ninep::Fid from, const std::string& path) {
-    ninep::File::Names names = names_of(path);
-    const auto found = [&] {
-        return call<mounts::Client::Found>(
-            [&](const auto& then) { return client_->walk(from, names, then); });
-    };
-    base::Result<mounts::Client::Found> at = found();
-    if (!at && at.error().code != "EINTR" && !names.empty() && names.front() == "svc") {
-        names.erase(names.begin());
-        at = found();
-    }
-    if (at && at->fid == ninep::no_fid) {
-        return ninep::error("ENOENT");
-    }
-    if (at && names.size() == 2 && names.front() == "route") {
-        router_root_ = from;
-    }
-    return at;
+base::Result<mounts::Client::Found> NinepClient::walk_names(ninep::Fid from,
+                                                            const ninep::File::Names& names) {
+    base::Result<mounts::Client::Found> at = call<mounts::Client::Found>(
+        [&](const auto& then) { return client_->walk(from, names, then); });
+    return at && at->fid == ninep::no_fid ? ninep::error("ENOENT") : std::move(at);
 }
 
-// 9P2000.L has only error numbers. A router gives the reason in the last line of route/ctl.
+// Another server can have a folder `svc`, and a router can have such a service.
+base::Result<mounts::Client::Found> NinepClient::walk(ninep::Fid from, const std::string& path) {
+    ninep::File::Names names = names_of(path);
+    if (names.empty()) {
+        return walk_names(from, names);
+    }
+    const base::Result<mounts::Client::Found> mark = walk_names(from, {"route", "service"});
+    if (mark) {
+        static_cast<void>(clunk(mark->fid));
+        router_root_ = from;
+    }
+    if (mark && names.front() == "svc") {
+        names.erase(names.begin());
+    }
+    return walk_names(from, names);
+}
+
+// 9P2000.L has only error numbers. A router gives the reason in route/error.
 base::Error NinepClient::with_reason(base::Error refusal) {
-    constexpr std::string_view mark = "\n# last error: ";
-    constexpr std::size_t ctl_bytes_max = std::size_t{16} << 20U;
-    if (router_root_ == ninep::no_fid || !refusal.detail.empty() ||
-        (refusal.code != "EINVAL" && refusal.code != "EAGAIN" && refusal.code != "EACCES")) {
+    if (router_root_ == ninep::no_fid || !refusal.detail.empty() || interrupted_) {
         return refusal;
     }
-    const base::Result<mounts::Client::Found> ctl = walk(router_root_, "route/ctl");
-    if (!ctl) {
-        return refusal;
-    }
-    std::string text;
-    const bool is_open = static_cast<bool>(open(ctl->fid, {.read = true}));
-    while (is_open && text.size() < ctl_bytes_max) {
-        const base::Result<base::Bytes> part = read(ctl->fid, text.size());
-        if (!part || part->empty()) {
-            break;
+    const ninep::Fid root = std::exchange(router_root_, ninep::no_fid);  // its own errors have none
+    if (const base::Result<mounts::Client::Found> file = walk_names(root, {"route", "error"})) {
+        if (const auto opened = open(file->fid, {.read = true})) {
+            const base::Bytes line = read(file->fid, 0).value_or(base::Bytes());
+            refusal.detail = base::as_text(line).substr(0, base::as_text(line).find('\n'));
         }
-        text += base::as_text(*part);
+        static_cast<void>(clunk(file->fid));
     }
-    clunk(ctl->fid);
-    text.insert(0, 1, '\n');
-    if (const std::size_t at = text.rfind(mark); at != std::string::npos) {
-        text.erase(0, at + mark.size());
-        refusal.detail = text.substr(0, text.find('\n'));
-    }
+    router_root_ = root;
     return refusal;
 }
 
 base::Result<ninep::Opened> NinepClient::open(ninep::Fid fid, const ninep::OpenMode& mode) {
-    return call<ninep::Opened>([&](const auto& then) { return client_->open(fid, mode, then); });
+    base::Result<ninep::Opened> opened =
+        call<ninep::Opened>([&](const auto& then) { return client_->open(fid, mode, then); });
+    return opened ? std::move(opened) : with_reason(opened.error());
 }
 
 base::Result<base::Bytes> NinepClient::read(ninep::Fid fid, std::uint64_t offset) {
-    return call<base::Bytes>(
+    base::Result<base::Bytes> bytes = call<base::Bytes>(
         [&](const auto& then) { return client_->read(fid, offset, client_->most_data(), then); });
+    return bytes ? std::move(bytes) : with_reason(bytes.error());
 }
 
 base::Result<void> NinepClient::write(ninep::Fid fid, std::uint64_t offset,
@@ -225,13 +220,13 @@ base::Result<ninep::FileInfo> NinepClient::stat(ninep::Fid fid) {
     return call<ninep::FileInfo>([&](const auto& then) { return client_->stat(fid, then); });
 }
 
-void NinepClient::clunk(ninep::Fid fid) {
+base::Result<void> NinepClient::clunk(ninep::Fid fid) {
     const base::Result<ninep::Done> done =
         call<ninep::Done>([&](const auto& then) -> mounts::Client::OperationPtr {
             client_->clunk(fid, then);
             return nullptr;
         });
-    static_cast<void>(done);  // the server removes the fid in any case
+    return done ? base::Result<void>() : with_reason(done.error());
 }
 
 bool NinepClient::pause(base::Duration how_long) {

@@ -20,6 +20,7 @@ namespace jetway::cli {
 
 struct NinepOptions {
     std::string at;       // 9p://…, 9p+unix://… or the path of a socket; empty: the router's
+    std::string socket;   // of the router
     std::string aname;    // the tree to attach to
     std::string user;     // empty: the user who runs this
     std::string dialect;  // offered first: 9P2000.L or 9P2000
@@ -29,7 +30,7 @@ struct NinepOptions {
 
 // The socket where the router serves /svc. Error `no-router` if there are several routers, or if
 // its address is not a Unix socket.
-base::Result<std::string> find_svc();
+base::Result<std::string> find_svc(const std::string& socket);
 
 class NinepClient final : private io::StreamHandler {
 public:
@@ -56,7 +57,8 @@ public:
     // Writes everything, or returns an error.
     base::Result<void> write(ninep::Fid fid, std::uint64_t offset, const std::string& data);
     base::Result<ninep::FileInfo> stat(ninep::Fid fid);
-    void clunk(ninep::Fid fid);
+    // A file of /svc sends its request when it is closed, so that can fail.
+    base::Result<void> clunk(ninep::Fid fid);
 
     // Waits for `how_long`. False if a signal came first.
     bool pause(base::Duration how_long);
@@ -70,6 +72,8 @@ private:
     void on_closed(const base::Error& why) override;
     void send();
     void wait(const std::function<bool()>& done, const mounts::Client::OperationPtr& asked);
+    base::Result<mounts::Client::Found> walk_names(ninep::Fid from,
+                                                   const ninep::File::Names& names);
     base::Error with_reason(base::Error refusal);
     base::Result<void> dial(const io::Endpoint& to);
     base::Result<mounts::Client::Root> attach(const std::string& aname);

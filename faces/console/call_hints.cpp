@@ -10,7 +10,25 @@
 
 namespace jetway::console {
 
-std::string misspelling_hint(const envelope::Json& services, std::string_view destination) {
+namespace {
+
+// `truck-7` and `truck-8`, or `site-a` and `site-b`, are two machines, of which one may be off.
+bool is_sibling(std::string_view one, std::string_view other) {
+    const auto digits_of = [](std::string_view name) {
+        std::string digits;
+        std::ranges::copy_if(name, std::back_inserter(digits),
+                             [](char c) { return c >= '0' && c <= '9'; });
+        return digits;
+    };
+    const auto [here, there] = std::ranges::mismatch(one, other);
+    return digits_of(one) != digits_of(other) ||
+           (one.size() == other.size() && one.end() - here == 1);
+}
+
+}  // namespace
+
+std::string misspelling_hint(const envelope::Json& services, std::string_view destination,
+                             const envelope::Json& way) {
     const envelope::Address address = envelope::split_address(destination);
     std::set<std::string> names;
     std::set<std::string> machines;  // that have the service
@@ -25,15 +43,17 @@ std::string misspelling_hint(const envelope::Json& services, std::string_view de
     }
     std::optional<std::string> meant;
     if (machines.empty()) {
-        meant = base::near_miss(address.service, {names.begin(), names.end()});
+        meant = flag_at(way, "knowsService")
+                    ? std::nullopt
+                    : base::near_miss(address.service, {names.begin(), names.end()});
         if (meant) {
             *meant += destination.substr(address.service.size());
         }
-    } else if (const std::string machine(address.machine);
-               !machine.empty() && !address.everywhere() && !machines.contains(machine)) {
-        meant = std::string(address.service) + "@" +
-                base::near_miss(machine, {machines.begin(), machines.end()})
-                    .value_or(*machines.begin());
+    } else if (!address.machine.empty() && !address.everywhere() && !flag_at(way, "knowsMachine")) {
+        meant = base::near_miss(address.machine, {machines.begin(), machines.end()});
+        meant = meant && !is_sibling(address.machine, *meant)
+                    ? std::optional(envelope::make_address(address.service, *meant))
+                    : std::nullopt;
     }
     return meant ? "did you mean `" + *meant + "`?" : "";
 }

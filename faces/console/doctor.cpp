@@ -327,8 +327,8 @@ private:
         }
         for (const Json& row : list_at(router.status, "severalPrimaries")) {
             const std::string what = "service " + text_at(row, "service") +
-                                     " has several primaries, and each gets writes (" +
-                                     joined_at(row, "servers") + "): stop or drain all but one";
+                                     " has several primaries (" + joined_at(row, "servers") +
+                                     "): stop all but one, or make them replicas";
             if (warnings_.insert(what).second) {
                 add(Severity::error, router.machine, what,
                     "jetway explain " + text_at(row, "service"));

@@ -18,9 +18,9 @@ std::vector<std::string> missing_versions(const Json& policies, const VersionsUp
         }
         for (const services::Split::Part& part : policy->split.parts()) {
             if (part.weight > 0 && !service->second.contains(part.version)) {
-                sentences.push_back(service->first +
-                                    " has a split, but no instance that is up has the version " +
-                                    part.version + ", so other instances get its callers");
+                sentences.push_back(
+                    service->first + " has a split, but no instance that is up has the version " +
+                    part.version + ", so its callers get another version with a share, or none");
             }
         }
     }

@@ -175,6 +175,15 @@ private:
                        printable(options_.version) + " already\n");
             return host.finish();
         }
+        for (const auto& [version, weight] : others_) {
+            if (!services::is_version(version)) {
+                return host.fail(
+                    "rollout of " + options_.service,
+                    {"usage",
+                     "a split can't name the version " + escaped(version) +
+                         ": expected up to 64 ASCII characters, without blanks, `:` and `,`"});
+            }
+        }
         if (others_.empty() || others_.size() >= services::Split::most_versions) {
             host.fail("rollout of " + options_.service,
                       {"no-instance",
@@ -211,9 +220,14 @@ private:
         set(host, split);
     }
 
+    // Without a split, the version that has failed would keep its callers.
     void go_back(Host& host) {
+        std::string split;
+        for (const auto& [version, weight] : others_) {
+            split += version + ":" + std::to_string(weight) + ",";
+        }
         state_ = State::going_back;
-        set(host, before_.text());
+        set(host, before_.empty() ? split + options_.version + ":0" : before_.text());
     }
 
     // --- How requests end
@@ -352,8 +366,7 @@ base::Result<std::vector<std::uint64_t>> read_steps(const std::string& text) {
 
 Made make_rollout(const Words& words) {
     RolloutOptions options{.service = words.word(0), .version = words.word(1)};
-    if (const auto split = services::parse_split(options.version + ":1");
-        !split || split->parts().size() != 1) {
+    if (!services::is_version(options.version)) {
         return usage("expected a version, such as v2, not " + escaped(options.version));
     }
     if (words.has("--steps")) {

@@ -184,8 +184,8 @@ const std::vector<Verb>& own_verbs() {
          .words = "SERVICE [VERSION=WEIGHT]...",
          .summary = "Split a service's traffic between its versions",
          .more = "A caller stays with its version. If no instance of that version is up, the\n"
-                 "others take over. Without versions, the split ends. It sets `split` in the\n"
-                 "policy of the service.\n",
+                 "others with a share take over. Without versions, the split ends. It sets\n"
+                 "`split` in the policy of the service.\n",
          .examples = {"split web v1=80 v2=20", "split web v2=100", "split web"},
          .least = 1,
          .most = 9,

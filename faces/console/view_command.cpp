@@ -309,6 +309,9 @@ Made make_split(const Words& words) {
     for (std::size_t i = 1; i < words.plain.size(); ++i) {
         std::string part = words.plain[i];
         std::replace(part.begin(), part.end(), '=', ':');
+        if (part.find(' ') != std::string::npos) {
+            return usage("expected VERSION=WEIGHT without blanks, not " + escaped(words.plain[i]));
+        }
         split += (i > 1 ? "," : "") + part;
     }
     Words policy = words;

@@ -245,6 +245,15 @@ Placement read_placement(const YamlNode& node, Problems& problems, DeadRules dea
     return placement;
 }
 
+template <typename Map>
+bool has_only_services(const Map& file) {
+    const YamlNode* services = file.find("services");
+    return services != nullptr && !services->items.empty() &&
+           services->items.front().kind != YamlNode::Kind::map &&
+           file.find("placements") == nullptr && file.find("default") == nullptr &&
+           file.find("keys") == nullptr;
+}
+
 // Reads the maps, and checks that every name leads to a placement.
 class Reader {
 public:
@@ -261,6 +270,7 @@ public:
                            "version: expected letters, digits and . _ -");
         }
         routing_.routes = read_rules(section_, "routes", DeadRules::refuse);
+        routing_.has_only_services = has_only_services(section_);
         read_key_sources();
         read_placements();
         for (Rule& route : routing_.routes) {
@@ -296,7 +306,10 @@ private:
             std::erase(name, '/');
             return routing_.placements.emplace(as_name(name), std::move(placement)).first->first;
         }
-        if (!routing_.placements.contains(text)) {
+        if (text.empty()) {
+            problems().add(
+                at, "expected a placement or an endpoint, as in `to: \"http://127.0.0.1:3000\"`");
+        } else if (!routing_.placements.contains(text)) {
             problems().add(at, "no placement is named " + in_quotes(text) +
                                    (text.find(':') == std::string::npos
                                         ? ""
@@ -437,8 +450,8 @@ bool has_placements(std::string_view text) {
     config::Problems ignored;
     const std::optional<YamlNode> root = config::parse_yaml(text, ignored);
     const auto has = [&root](std::string_view key) { return root && root->find(key) != nullptr; };
-    return !has("machines") &&
-           (has("placements") || has("keys") || has("default") || has("routes"));
+    return !has("machines") && (has("placements") || has("keys") || has("default") ||
+                                has("routes") || (root && has_only_services(*root)));
 }
 
 std::optional<Routing> parse_routing(std::string_view text, config::Problems& problems,

@@ -101,8 +101,10 @@ struct Routing {
     std::set<std::string> services;  // that can be asked by POST /svc/SERVICE, without a key
     bool is_via_router = false;  // requests to instances on this machine pass through its router
 
+    bool has_only_services = false;
+
     // True if a request without a key is refused.
-    bool needs_key() const { return routes.empty() && key_sources.empty(); }
+    bool needs_key() const { return routes.empty() && key_sources.empty() && !has_only_services; }
 };
 
 // True if the text is meant as a routing file, even if it has mistakes.

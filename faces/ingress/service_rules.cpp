@@ -25,7 +25,8 @@ std::vector<Group> groups_of(const Service& service, services::Wanted wanted) {
         Group group{.instances = {}, .share = share};
         for (const Instance& one : service.instances) {
             if (!one.is_ejected && wanted.can(&one.capabilities) &&
-                (version == 0 || one.version == version)) {
+                (version == 0 ? service.policy.split.admits(one.version)
+                              : one.version == version)) {
                 group.instances.push_back(&one);
             }
         }

@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <functional>
+#include <nlohmann/json.hpp>
 #include <string>
 
+#include "envelope/json.h"
 #include "faces/svc/lines.h"
 #include "protocols/ninep/errors.h"
 
@@ -19,7 +21,14 @@ using Words = std::vector<std::string_view>;
 Words words_of(std::string_view line) {
     Words words;
     while (!line.empty()) {
-        const std::size_t end = std::min(line.find_first_of(" \t\r"), line.size());
+        std::size_t end = std::min(line.find_first_of(" \t\r"), line.size());
+        if (const std::size_t quote = line.substr(0, end).find("=\"");
+            quote != std::string_view::npos) {
+            for (end = quote + 2; end < line.size() && line[end] != '"';) {
+                end += line[end] == '\\' ? 2U : 1U;
+            }
+            end = std::min(line.find_first_of(" \t\r", end), line.size());
+        }
         if (end > 0) {
             words.push_back(line.substr(0, end));
         }
@@ -110,7 +119,14 @@ base::Result<ControlRequest> read_command(std::string_view line, const Words& wo
         } else {
             return refused_line(line, expected);
         }
-        if (const base::Result<void> added = add_argument(request, name, value); !added) {
+        const base::Result<envelope::Json> unquoted =
+            value.starts_with('"') ? envelope::parse_json(value) : envelope::Json(value);
+        if (!unquoted) {
+            return refused_line(line, "expected a JSON string after `" + std::string(name) + "=`");
+        }
+        if (const base::Result<void> added =
+                add_argument(request, name, unquoted->get_ref<const std::string&>());
+            !added) {
             return refused_line(line, added.error().detail);
         }
     }

@@ -2,9 +2,6 @@
 
 namespace jetway::svc {
 
-namespace {
-
-// The value as text without blanks, so that it is one field of a line.
 std::string one_word(const Json& value) {
     std::string text;
     if (value.is_string()) {
@@ -21,6 +18,8 @@ std::string one_word(const Json& value) {
     }
     return text.empty() ? "-" : text;
 }
+
+namespace {
 
 void add_fields(std::string& text, const std::string& prefix, const Json& map) {
     for (const auto& [key, value] : map.items()) {

@@ -62,7 +62,7 @@ private:
 struct Client {
     router::Arrival arrival;
     bool may_change = false;  // may write to `route/ctl` and the like
-    std::string last_error;   // of its commands
+    std::string last_error;   // of its commands and calls
     std::shared_ptr<Owner> owner = std::make_shared<Owner>();
     std::shared_ptr<const router::TerminalRules> rules{};  // see router::admit_client()
     std::string home{};                                    // this machine

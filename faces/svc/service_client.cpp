@@ -13,17 +13,17 @@ using ninep::error;
 
 namespace {
 
-base::Result<base::Bytes> to_text(base::ByteView data) {
+base::Result<base::Bytes> to_text(base::ByteView data, bool is_json) {
     envelope::Cursor cursor(data);
     std::string_view text;
     base::ByteView bytes;
     if (data.empty()) {
-        return base::Bytes{};
+        return is_json ? base::Bytes{'n', 'u', 'l', 'l'} : base::Bytes{};
     }
-    if (cursor.read_text(text)) {
+    if (!is_json && cursor.read_text(text)) {
         return base::Bytes(text.begin(), text.end());
     }
-    if (cursor.read_binary(bytes)) {
+    if (!is_json && cursor.read_binary(bytes)) {
         return base::Bytes(bytes.begin(), bytes.end());
     }
     const base::Result<envelope::Json> json = envelope::to_json(data);
@@ -73,7 +73,13 @@ base::Result<void> ServiceClient::send(const ServiceRequest& request, std::optio
         }
         fields.headers = headers;
     }
-    envelope::Packer(data).binary(request.data);
+    if (!request.is_json) {
+        envelope::Packer(data).binary(request.data);
+    } else if (const auto value = envelope::parse_json(base::as_text(request.data))) {
+        envelope::append_json(data, *value);
+    } else {
+        return error("EINVAL", "the request is not JSON: " + value.error().detail);
+    }
     fields.data = data;
     return send_(fields);
 }
@@ -86,9 +92,9 @@ base::Result<RequestId> ServiceClient::request(const ServiceRequest& request, ba
     if (!request.owner->take(request.owner->requests)) {
         return error("EAGAIN", "too many of your requests wait for an answer");
     }
-    const RequestId id = pending_.add(
-        now + request.timeout, {std::move(on_answer), request.owner, request.destination,
-                                request.has_reader, request.is_detached});
+    const RequestId id = pending_.add(now + request.timeout,
+                                      {std::move(on_answer), request.owner, request.destination,
+                                       request.has_reader, request.is_detached, request.is_json});
     if (const base::Result<void> sent = send(request, id); !sent) {
         take(id);
         return sent.error();
@@ -132,8 +138,10 @@ bool ServiceClient::on_envelope(const envelope::EnvelopeView& envelope) {
     if (!envelope.in_reply_to.empty()) {
         static_cast<void>(envelope::Cursor(envelope.in_reply_to).read_unsigned(id));
     }
-    const bool is_awaited = pending_.find(id) != nullptr;
-    answer(id, envelope.error.empty() ? to_text(envelope.data) : to_error(envelope.error));
+    const Pending* pending = pending_.find(id);
+    const bool is_awaited = pending != nullptr;
+    answer(id, envelope.error.empty() ? to_text(envelope.data, is_awaited && pending->is_json)
+                                      : to_error(envelope.error));
     return is_awaited;
 }
 

@@ -28,6 +28,7 @@ using RequestId = std::uint64_t;
 struct ServiceRequest {
     std::string destination;
     base::Bytes data;  // sent as msgpack bin
+    bool is_json = false;  // then `data` is JSON text, and so is the answer
     std::map<std::string, std::string> headers;
     std::string reply_to;  // if it is set, the answer goes there and not to us
     base::Duration timeout = std::chrono::seconds(30);
@@ -94,6 +95,7 @@ private:
         std::string destination;
         bool has_reader = false;
         std::function<bool()> is_detached{};
+        bool is_json = false;
     };
     void abandon(RequestId id);
     std::vector<Abandoned> abandoned_;

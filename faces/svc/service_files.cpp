@@ -98,6 +98,7 @@ ServiceRequest RequestFile::take_request() {
     ServiceRequest request;
     request.destination = destination_;
     request.data = std::move(data_);
+    request.is_json = at().path.back() == "json";
     request.owner = client().owner;
     request.client = &client();
     return request;
@@ -132,6 +133,7 @@ void RequestFile::on_answer(base::Result<base::Bytes> answer) {
 base::Result<base::Bytes> RequestFile::take_answer(std::uint32_t count) {
     if (!answer_) {
         const base::Error why = answer_.error();
+        client().last_error = why.detail;
         reset(State::idle);
         return why;
     }
@@ -147,6 +149,7 @@ void RequestFile::clunk(Reply<Done> reply) {
     if (state_ == State::writing && !removed()) {
         const base::Result<void> sent = tree().service_client().send(take_request());
         if (!sent) {
+            client().last_error = sent.error().detail;
             return reply(sent.error());
         }
     }
@@ -219,6 +222,9 @@ void DataFile::answer_reads() {
         std::optional<base::Result<base::Bytes>> answer = conversation_->take(count);
         if (!answer) {
             return;
+        }
+        if (!*answer) {
+            client().last_error = answer->error().detail;
         }
         reads_.answer(std::move(*answer), mode().fills_buffer);
     }

@@ -1,8 +1,10 @@
 #include "faces/svc/services.h"
 
 #include <map>
+#include <nlohmann/json.hpp>
 
 #include "faces/mounts/mount.h"
+#include "faces/svc/listings.h"
 #include "router/router.h"
 
 namespace jetway::svc {
@@ -20,8 +22,7 @@ std::string instances_text(const ServiceView& service) {
     for (const InstanceView& instance : service.instances) {
         text += instance.id() + ' ' + std::string(envelope::health_name(instance.health)) + ' ' +
                 std::to_string(instance.hops) + ' ' + std::to_string(instance.cost) + ' ' +
-                std::to_string(instance.weight) + ' ' +
-                (instance.version.empty() ? "-" : instance.version) + ' ' +
+                std::to_string(instance.weight) + ' ' + one_word(instance.version) + ' ' +
                 (instance.address.empty() ? "-" : instance.address) + '\n';
     }
     return text;
@@ -43,7 +44,9 @@ std::vector<ServiceView> services_of(const router::Router& router) {
             InstanceView instance;
             instance.machine = std::string(view.machine);
             instance.number = entry.instance;
-            instance.health = entry.health;
+            instance.health = router.table().why_set_aside(view.machine, entry).empty()
+                                  ? entry.health
+                                  : envelope::Health::unhealthy;
             instance.address = entry.address;
             const auto address = envelope::parse_instance_address(entry.address);
             instance.ninep = address && address->speaks_ninep();
@@ -78,14 +81,14 @@ std::vector<mounts::MountService> mount_services_of(const router::RouteTable& ta
         for (const router::Offer& offer : entry.offers) {
             const router::MachineEntry& at = table.machine_at(offer.machine);
             if (offer.takes == router::Takes::ninep && (at.reachable() || at.awaited)) {
-                service.instances.push_back(
-                    {.name = instance_name(at.name, offer.instance),
-                     .machine = at.name,
-                     .address = offer.reach->address,
-                     .here = at.self,
-                     .announced = offer.up() && !(at.reachable() && entry.avoids(at)),
-                     .weight = offer.weight,
-                     .cost = at.distance});
+                service.instances.push_back({.name = instance_name(at.name, offer.instance),
+                                             .machine = at.name,
+                                             .address = offer.reach->address,
+                                             .here = at.self,
+                                             .announced = offer.up() && !offer.is_withdrawn &&
+                                                          !(at.reachable() && entry.avoids(at)),
+                                             .weight = offer.weight,
+                                             .cost = at.distance});
             }
         }
         all.push_back(std::move(service));

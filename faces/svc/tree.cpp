@@ -4,6 +4,7 @@
 #include <map>
 
 #include "envelope/digest.h"
+#include "envelope/json.h"
 #include "faces/mounts/mount.h"
 #include "faces/svc/commands.h"
 #include "faces/svc/lines.h"
@@ -55,6 +56,19 @@ Text policies(const Location& at, std::string_view service, bool set_only) {
     return text;
 }
 
+// A value with a blank or a quote stands as a JSON string.
+std::string as_argument(const std::string& value) {
+    const auto is_plain = [](unsigned char c) { return c > ' ' && c != '"'; };
+    return std::ranges::all_of(value, is_plain) ? value : envelope::write_json(value);
+}
+
+std::string last_error_line(const Location& at) {
+    std::string line = at.client->last_error;
+    std::ranges::replace_if(
+        line, [](unsigned char c) { return c < ' '; }, ' ');
+    return line.empty() ? line : line + '\n';
+}
+
 // The commands that bring another router into this one's state.
 Text commands(const Location& at) {
     std::string text;
@@ -70,7 +84,7 @@ Text commands(const Location& at) {
                 if (instance.weight != 1 || instance.has_listed_weight) {
                     text += " weight=" + std::to_string(instance.weight);
                 }
-                text += instance.version.empty() ? "" : " version=" + instance.version;
+                text += instance.version.empty() ? "" : " version=" + as_argument(instance.version);
                 text += '\n';
             }
         }
@@ -85,7 +99,7 @@ Text commands(const Location& at) {
         text += "policy " + std::string(take_line(left)) + '\n';
     }
     if (!at.client->last_error.empty()) {
-        text += "# last error: " + at.client->last_error + '\n';
+        text += "# last error: " + last_error_line(at);
     }
     return text;
 }
@@ -134,6 +148,7 @@ auto file(Arguments... arguments) {
 Files make_route_files() {
     Files files = {
         {"ctl", file<CommandFile>(commands, read_commands)},
+        {"error", file<TextFile>([](const Location& at) -> Text { return last_error_line(at); })},
         {"event", file<EventFile>(true)},
         {"events", file<EventFile>(false)},
         {"explain", file<ExplainFile>()},
@@ -191,7 +206,8 @@ const Files& about_files() {
     return files;
 }
 
-constexpr const char* service_files[] = {"clone", "health", "instances", "policy", "request"};
+constexpr const char* service_files[] = {"clone", "health", "instances",
+                                         "json",  "policy", "request"};
 constexpr const char* conversation_files[] = {"ctl", "data", "remote", "status"};
 
 FilePtr find_in(const Files& files, std::string_view name, const Location& at) {
@@ -240,7 +256,7 @@ FilePtr find_instance(const Location& at, const ServiceView& service) {
             [line = std::string(envelope::health_name(instance->health)) +
                     '\n'](const Location&) -> Text { return line; });
     }
-    return path.size() == 6 && path[5] == "request"
+    return path.size() == 6 && (path[5] == "request" || path[5] == "json")
                ? std::make_unique<RequestFile>(at, service.name + '@' + instance->machine)
                : nullptr;
 }
@@ -252,7 +268,7 @@ FilePtr find_route(const Location& at) {
         return directory(at);
     }
     if (path[1] != "service") {
-        return path.size() == 2 && at.client->check_call("router")
+        return path.size() == 2 && (path[1] == "error" || at.client->check_call("router"))
                    ? find_in(route_files(), path[1], at)
                    : nullptr;
     }
@@ -306,7 +322,7 @@ FilePtr find_service(const Location& at) {
     if (path.size() == 1) {
         return directory(at);
     }
-    if (path.size() == 2 && path[1] == "request") {
+    if (path.size() == 2 && (path[1] == "request" || path[1] == "json")) {
         return std::make_unique<RequestFile>(at, path[0]);
     }
     if (path.size() == 2 && path[1] == "clone") {
@@ -407,7 +423,7 @@ std::vector<std::string> Tree::list(const Path& path, const Client& client) cons
             }
         }
     } else {
-        names = {"health", "request"};
+        names = {"health", "json", "request"};
     }
     return names;
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <sstream>
+#include <utility>
 
 #include "base/plain_text.h"
 #include "protocols/names/message.h"
@@ -82,8 +83,8 @@ std::vector<base::Address> Takeover::servers(std::string_view original) const {
 
 // Programs ask the next server while the router is stopped. The C library reads only three lines,
 // but a local forwarder reads all, and so does a DHCP client that carries the old servers over.
-// musl asks its three servers at once, and believes the first answer. So without a fallback, the
-// router fills those lines. The others stay for Docker, which gives them to its containers.
+// Without a fallback, the router fills those three lines. The others stay for Docker, which gives them
+// to its containers.
 std::string Takeover::resolv_conf(const ResolverSetup& original) const {
     const std::string own = "nameserver " + router + "\n";
     std::string lines = has_fallback ? own : own + own + own;
@@ -93,6 +94,37 @@ std::string Takeover::resolv_conf(const ResolverSetup& original) const {
         }
     }
     return lines + resolver_settings(original, domain);
+}
+
+std::string Takeover::with_fallback(std::string_view current, bool is_router_up) const {
+    std::vector<std::string> others;
+    for (const std::string& host : name_servers(current)) {
+        if (host != router && std::ranges::count(others, host) == 0) {
+            others.push_back(host);
+        }
+    }
+    if (!has_fallback || others.empty()) {
+        return std::string(current);
+    }
+    const std::string own = "nameserver " + router + "\n";
+    std::string servers = own;
+    for (std::size_t i = 0; is_router_up && i < std::min<std::size_t>(others.size(), 2); ++i) {
+        servers += "nameserver " + others[i] + std::string(hiding_blanks, ' ') + "\n";
+    }
+    servers += is_router_up ? own + own : "";
+    for (const std::string& host : others) {
+        servers += "nameserver " + host + "\n";
+    }
+    std::string text;
+    std::istringstream lines{std::string(current)};
+    for (std::string line; std::getline(lines, line);) {
+        if (!name_servers(line).empty()) {
+            text += std::exchange(servers, {});
+        } else if (line != std::string(hiding_blanks - 1, ' ')) {  // see ResolvWatcher's guard
+            text += line + "\n";
+        }
+    }
+    return text;
 }
 
 bool Takeover::is_in_effect(std::string_view current) const {

@@ -19,6 +19,8 @@ inline constexpr std::string_view setup_mark =
 // Where `--names` makes the router listen. 127.0.0.1 may belong to another DNS server.
 inline constexpr std::string_view generated_host = "127.0.0.153";
 
+inline constexpr std::size_t hiding_blanks = 250;
+
 bool has_setup_mark(std::string_view text);
 
 struct Takeover {
@@ -39,6 +41,11 @@ struct Takeover {
     std::vector<base::Address> servers(std::string_view original) const;
     // The new resolv.conf, without the mark.
     std::string resolv_conf(const ResolverSetup& original) const;
+
+    // musl asks its three servers at once, and believes the first answer. But it skips a line of more
+    // than 255 bytes, which other resolvers read. So while the router runs, blanks hide the other
+    // servers from musl alone. Returns our file with its `nameserver` lines in that form, or the plain one.
+    std::string with_fallback(std::string_view current, bool is_router_up) const;
 
     // False if another program has rewritten the file.
     bool is_in_effect(std::string_view current) const;

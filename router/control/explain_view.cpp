@@ -240,6 +240,9 @@ Answer answer_explain(const RouterState& router, const ControlRequest& request) 
     answer["destination"] = destination;
     answer["service"] = service != nullptr ? service->name : std::string(address.service);
     answer["outcome"] = outcome_name(decision.outcome);
+    const Availability& heard = router.forwarding.availability;
+    answer["knowsService"] = heard.has_heard_of(address.service);
+    answer["knowsMachine"] = heard.has_heard_of(envelope::make_address("router", address.machine));
     const Neighbour* next_router =
         router.neighbours.find(decision.link != 0 && decision.machine != nullptr
                                    ? Paths::own_link(*decision.machine, decision.link)

@@ -159,11 +159,15 @@ Answer answer_services(const RouterState& router, const ControlRequest& /*reques
                 capabilities.add_value(capability);
             }
             const int hops = ours ? 0 : view.selected != nullptr ? int{view.selected->hops} : -1;
+            const std::string_view aside =
+                router.forwarding.table().why_set_aside(view.machine, entry);
             rows.add_by(entry.service.name, "name", entry.service.name, "machineId", view.machine,
-                        "instance", entry.instance, "health", health_name(entry.health),
+                        "instance", entry.instance, "health",
+                        health_name(aside.empty() ? entry.health : envelope::Health::unhealthy),
                         "capabilities", capabilities, "version", entry.service.version, "weight",
                         entry.service.weight, "hops", hops, "reachable", hops >= 0, "address",
-                        entry.address, "reason", entry.reason, "onlyPolicy",
+                        entry.address, "reason",
+                        aside.empty() ? std::string_view(entry.reason) : aside, "onlyPolicy",
                         ours && entry.health == envelope::Health::detached &&
                             std::ranges::count(router.options.services, entry.service.name,
                                                &services::ConfiguredService::name) == 0);
@@ -222,6 +226,7 @@ void add_usable_instances(Rows& rows, const RouterState& router, const ServiceEn
         }
         for (const envelope::CatalogService& entry : catalog->services) {
             if (entry.service.name != known.name || entry.health != envelope::Health::up ||
+                !table.why_set_aside(machine.name, entry).empty() ||
                 !query.is_met_by(entry.service.capabilities) ||
                 services::is_worker_of_server(entry.service)) {
                 continue;

@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/ensure.h"
+#include "envelope/json.h"
 
 namespace jetway::router {
 
@@ -29,10 +30,24 @@ void Rows::append_to(base::Bytes& to) const {
     }
 }
 
+namespace {
+
+bool has_only_utf8(const nlohmann::ordered_json& value) {
+    return value.is_string()
+               ? base::is_utf8(value.get_ref<const std::string&>())
+               : !value.is_structured() || std::all_of(value.begin(), value.end(), has_only_utf8);
+}
+
+}  // namespace
+
 base::Bytes packed(const nlohmann::ordered_json& fields,
                    std::initializer_list<std::pair<std::string_view, const Rows*>> lists) {
     base::Bytes data;
-    nlohmann::ordered_json::to_msgpack(fields, data);
+    if (has_only_utf8(fields)) {
+        envelope::append_json(data, fields);
+    } else {
+        envelope::append_json(data, envelope::Json::parse(envelope::write_json(fields)));
+    }
     if (lists.size() == 0) {
         return data;
     }

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/utf8.h"
 #include "envelope/packer.h"
 
 namespace jetway::router {
@@ -77,8 +78,10 @@ private:
             packer.integer(value);
         } else if constexpr (std::is_integral_v<Value>) {
             packer.number(value);
-        } else {
+        } else if (std::is_array_v<Value> || base::is_utf8(std::string_view(value))) {
             packer.text(value);
+        } else {
+            packer.text(base::as_utf8(value));  // a library could not read the answer
         }
     }
 

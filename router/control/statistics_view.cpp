@@ -210,12 +210,13 @@ Json without_primary_json(const RouterState& router) {
     return rows;
 }
 
-// The servers that take connections for a service. Several machines can register the same one.
-std::set<std::string> usable_servers(const RouteTable& table, const ServiceEntry& service) {
+// The servers that their machines list as up. Several machines can register the same one.
+std::set<std::string> servers_listed_as_up(const RouteTable& table, const ServiceEntry& service) {
     std::set<std::string> servers;
     for (const Offer& offer : service.offers) {
         const MachineEntry& machine = table.machine_at(offer.machine);
-        if (offer.up() && offer.reach != nullptr && machine.reachable()) {
+        if ((offer.up() || offer.standing != Standing::good) && offer.reach != nullptr &&
+            machine.reachable()) {
             const envelope::InstanceAddress& at = offer.reach->address;
             const bool is_local = at.is_unix_socket() || base::is_loopback_host(at.host);
             servers.insert(at.text() + (is_local ? " at " + machine.name : ""));
@@ -234,7 +235,7 @@ Json several_primaries_json(const RouterState& router) {
     for (const auto& [name, instances] : router.registrations.services()) {
         const ServiceEntry* service = table.service(name);
         if (service != nullptr && std::ranges::any_of(instances, is_primary)) {
-            if (const auto servers = usable_servers(table, *service); servers.size() > 1) {
+            if (const auto servers = servers_listed_as_up(table, *service); servers.size() > 1) {
                 rows.push_back({{"service", name}, {"servers", servers}});
             }
         }

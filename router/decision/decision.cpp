@@ -35,12 +35,33 @@ constexpr std::string_view breakers_open =
 
 constexpr std::string_view no_capability = "no instance that is up has that capability";
 
+constexpr std::string_view no_share = "the split gives no share to the versions that are up";
+
+bool has_only_withdrawn(const ServiceEntry& service) {
+    return std::ranges::any_of(service.offers, &Offer::up) &&
+           std::ranges::all_of(service.offers,
+                               [](const Offer& one) { return !one.up() || one.is_withdrawn; });
+}
+
+// An event is for every listener, whatever the split says.
+bool fits(const Destination& to, const services::Candidate& one) {
+    return to.wanted.can(one.capabilities) &&
+           (to.address.everywhere() ||
+            to.service->policy->split.admits(one.version, to.wanted.version));
+}
+
 // The reason why no instance of a listed service can take an envelope.
 std::string_view why_no_instance(const Destination& to) {
     const ServiceEntry& service = *to.service;
     const bool any =
         service.balancing != nullptr && (!service.instances.empty() || !service.here.empty());
-    return any && to.wanted.capability != 0      ? no_capability
+    const auto is_withdrawn_here = [](const Offer& one) {
+        return one.here != 0 && one.is_withdrawn;
+    };
+    return any && to.wanted.capability != 0 ? no_capability
+           : has_only_withdrawn(service) || (!to.address.machine.empty() &&
+                                             std::ranges::any_of(service.offers, is_withdrawn_here))
+               ? no_share
            : any && service.policy->breaker.on() ? breakers_open
            : service.takes() == Takes::envelopes ? none_is_up
                                                  : service.connecting->instead;
@@ -48,6 +69,16 @@ std::string_view why_no_instance(const Destination& to) {
 
 // The same for a byte stream.
 std::string_view why_no_stream(const ServiceEntry& service, Takes what) {
+    if (const auto worst = std::ranges::max_element(service.offers, {}, &Offer::standing);
+        worst != service.offers.end() && worst->standing != Standing::good) {
+        return worst->standing == Standing::disputed
+                   ? "the service has several primaries, and nobody knows which was promoted last: "
+                     "stop all but one"
+                   : "only an old primary is up, and another server was promoted later";
+    }
+    if (has_only_withdrawn(service)) {
+        return no_share;
+    }
     if (std::ranges::count(service.offers, envelope::Health::standby, &Offer::health) > 0) {
         return "a standby takes no connections, and no primary can take this one";
     }
@@ -219,7 +250,7 @@ const MachineEntry* Decider::by_policy(const Destination& to, bool not_here, Pic
     for (std::size_t i = 0; i < among.size(); ++i) {
         const ServiceEntry::Place& place = service.places[i];
         const MachineEntry& machine = table_.machine_at(place.machine);
-        among[i].usable = !is_left_out(machine, not_here) && to.wanted.can(among[i].capabilities);
+        among[i].usable = !is_left_out(machine, not_here) && fits(to, among[i]);
         if (policy.counts_requests()) {
             // Only that machine's router knows how its requests are spread over its instances.
             constexpr std::uint64_t scale = 1'024;
@@ -277,7 +308,7 @@ TerminalId Decider::by_policy_here(const Destination& to, Pick& pick) const {
                             ? state.speeds.expected(service.here[i], load, now_)
                             : load;
         among[i].usable =
-            is_up(i) && to.wanted.can(among[i].capabilities) && !policy.breaker.is_full(load) &&
+            is_up(i) && fits(to, among[i]) && !policy.breaker.is_full(load) &&
             (state.breakers_here.empty() || !state.breakers_here.blocks(service.here[i], now_));
         any_open = any_open || (among[i].usable && is_open(i));
     }
@@ -425,7 +456,8 @@ Decision Decider::for_stream(const Destination& to, std::string_view text, Takes
         listed = true;
         if (offer.takes == what && offer.up() && at.takes_streams() &&
             to.wanted.can(offer.capabilities.get()) &&
-            (to.wanted.instance == 0 || to.wanted.instance == offer.instance) &&
+            (to.wanted.instance == 0 ? !offer.is_withdrawn || offer.version == to.wanted.version
+                                     : to.wanted.instance == offer.instance) &&
             std::find(tried.begin(), tried.end(), offer.reach->id) == tried.end()) {
             any_reachable = any_reachable || at.reachable();
             offers.push_back(i);

@@ -2,6 +2,9 @@
 // itself. It chooses among this machine's instances, and never another machine.
 #pragma once
 
+#include <deque>
+#include <map>
+
 #include "router/forwarding/parts.h"
 
 namespace jetway::router {

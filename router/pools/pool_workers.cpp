@@ -85,7 +85,8 @@ PoolWorkers::PoolWorkers(const Destinations& destinations, const PoolKey& key,
             (to.wanted.capability == 0 && kinds.is_for_connections(*service_, offer))) {
             continue;
         }
-        const bool fits = offer.up() && to.wanted.can(offer.capabilities.get());
+        const bool fits = offer.up() && to.wanted.can(offer.capabilities.get()) &&
+                          (!offer.is_withdrawn || offer.version == key.version);
         if (offer.awaits_worker || (fits && (is_ejected || !machine.reachable()))) {
             is_one_expected_ = true;
         } else if (fits && machine.hops >= hop_limit && machine.direct == 0) {

@@ -8,7 +8,8 @@ namespace jetway::services {
 Decisions LocalServices::decisions() const {
     Decisions all{.file_policies = policies_.deployed_texts(),
                   .drains_all = drains_.all() != nullptr,
-                  .keeps_relaying = drains_.keeps_relaying()};
+                  .keeps_relaying = drains_.keeps_relaying(),
+                  .claims = claims_.stored()};
     for (const auto& [service, record] : policies_.records()) {
         all.policies.push_back(record);
     }
@@ -33,6 +34,7 @@ Decisions LocalServices::decisions() const {
 }
 
 void LocalServices::restore(const Decisions& decisions, base::Instant now) {
+    claims_.restore(decisions.claims);
     for (const envelope::PolicyRecord& record : decisions.policies) {
         merge_policy(record);
     }

@@ -1,4 +1,5 @@
-// Decisions: what operators have decided by command, as far as it outlives a restart.
+// Decisions: what operators have decided, as far as it outlives a restart. They do so by command, or
+// by promoting a server.
 #pragma once
 
 #include <cstdint>
@@ -8,6 +9,7 @@
 
 #include "envelope/records.h"
 #include "envelope/service_entry.h"
+#include "router/services/primary_claims.h"
 
 namespace jetway::services {
 
@@ -28,12 +30,25 @@ struct Decisions {
         friend bool operator==(const Instance&, const Instance&) = default;
     };
 
+    // The latest promotion of a service that this router has heard of.
+    struct Promotion {
+        std::uint64_t term = 0;          // the highest one of any server
+        std::uint64_t after = 0;         // the primaries up to this term are outdated
+        std::uint64_t server = 0;        // the id of the one that was promoted
+        bool has_other_machine = false;  // with a server of the service
+
+        friend bool operator==(const Promotion&, const Promotion&) = default;
+    };
+    using Promotions = std::map<std::string, Promotion, std::less<>>;
+
     std::vector<envelope::PolicyRecord> policies{};
     std::map<std::string, std::string> file_policies{};  // to notice a change of the file
     std::vector<Instance> instances{};
     bool drains_all = false;
     bool are_file_policies_lost = false;  // then no policy of the file counts as changed
     bool keeps_relaying = false;          // despite `drains_all`
+    PrimaryClaims::Stored claims{};
+    Promotions promotions{};
 
     friend bool operator==(const Decisions&, const Decisions&) = default;
 };

@@ -158,6 +158,9 @@ void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
                           .health = one.health(drains_),
                           .address = one.address,
                           .reason = one.why_unhealthy(drains_)});
+            if (one.check.asks_role()) {
+                to.back().primary = claims_.of({one.service.name, one.address});
+            }
             if (auto& all = to.back().service.capabilities;
                 slots_of(one.service) > 0 && all.size() < envelope::max_capabilities) {
                 all.emplace_back(slots_marker);

@@ -93,6 +93,11 @@ public:
     // what is wrong. Does nothing if no instance is registered at that address.
     void on_probed(const InstanceKey& instance, ProbeOutcome outcome, std::string_view why,
                    base::Instant now);
+    // Call it before on_probed(), if the outcome tells the role. Returns true if decisions() has changed.
+    bool note_claim(const InstanceKey& instance, ProbeOutcome outcome, const KnownTerms& known,
+                    base::Instant now);
+    // In place of on_probed(): the outcome doesn't count yet.
+    void probe_again(const InstanceKey& instance, base::Instant when);
 
     // Policies. `known` is the policy that the mesh has for the service. What `text` doesn't name
     // stays as it is.
@@ -238,6 +243,7 @@ private:
     Check ping_;             // how clients that attached services are asked
     Attachments attachments_;
     Registrations registrations_;
+    PrimaryClaims claims_;
     PolicySettings policies_;
     Drains drains_;
     // The instances that a drain has detached, by client and name. `undrain` attaches them again.

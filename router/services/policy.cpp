@@ -301,12 +301,16 @@ Result<void> Policy::set(std::string_view option, std::string_view value) {
 }
 
 std::optional<base::Error> why_too_new(const Policy& policy, std::string_view machine) {
-    if (machine.empty() || policy.reruns == 0 || policy.kind == Policy::Kind::pool) {
+    const bool has_long_version = std::ranges::any_of(
+        policy.split.parts(), [](const Split::Part& part) { return part.version.size() > 32; });
+    if (machine.empty() ||
+        (!has_long_version && (policy.reruns == 0 || policy.kind == Policy::Kind::pool))) {
         return std::nullopt;
     }
-    return base::Error{"unsupported", std::string(machine) +
-                                          " runs 0.6.0, which refuses `reruns` outside a pool: "
-                                          "upgrade it first"};
+    return base::Error{"unsupported", std::string(machine) + " runs 0.6.0, which refuses " +
+                                          (has_long_version ? "a version of more than 32 characters"
+                                                            : "`reruns` outside a pool") +
+                                          ": upgrade it first"};
 }
 
 Result<Policy> parse_policy(std::string_view text, Policy otherwise) {

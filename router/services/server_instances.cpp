@@ -133,6 +133,11 @@ Result<Registration> LocalServices::register_instance(const NewInstance& instanc
     if (instance.version.size() > max_version) {
         return malformed("`version` must be at most " + std::to_string(max_version) + " bytes");
     }
+    if (!base::is_utf8(instance.version) ||
+        !std::ranges::all_of(instance.capabilities,
+                             [](const std::string& one) { return base::is_utf8(one); })) {
+        return malformed("`version` and `capabilities` must be UTF-8 text");
+    }
     const Result<Check> check = check_of(instance.service, instance.check);
     if (!check) {
         return malformed("`check`: " + check.error().detail);
@@ -213,6 +218,9 @@ Result<Registration> LocalServices::set_health(std::string_view service, std::st
     Registration& one = **found;
     one.set_unhealthy = state == "unhealthy";
     one.reason.clear();
+    if (!one.set_unhealthy) {
+        claims_.renew({one.service.name, one.address});
+    }
     instance_prober_.remove({one.service.name, one.address});
     instance_prober_.add({one.service.name, one.address}, with_grace(one.check), {},
                          Health::Begins::up);
@@ -244,6 +252,33 @@ std::vector<LocalServices::InstanceProbe> LocalServices::begin_probes(base::Inst
         }
     }
     return probes;
+}
+
+bool LocalServices::note_claim(const InstanceKey& instance, ProbeOutcome outcome,
+                               const KnownTerms& known, base::Instant now) {
+    const auto is_registered = [this](const InstanceKey& one) {
+        return registrations_.find(one.first, one.second) != nullptr;
+    };
+    if (!is_registered(instance)) {
+        return false;
+    }
+    if (claims_.size() > 2 * deployment_.most) {
+        claims_.keep_if(is_registered);
+    }
+    const bool has_changed = outcome == ProbeOutcome::primary
+                                 ? claims_.on_primary(instance, known)
+                                 : claims_.on_standby(instance, known, now);
+    if (has_changed) {
+        entries_changed(instance.first);
+    }
+    return has_changed;
+}
+
+void LocalServices::probe_again(const InstanceKey& instance, base::Instant when) {
+    if (const Registration* one = registrations_.find(instance.first, instance.second)) {
+        instance_prober_.remove(instance);
+        instance_prober_.add(instance, with_grace(one->check), when, Health::Begins::out);
+    }
 }
 
 void LocalServices::on_probed(const InstanceKey& instance, ProbeOutcome outcome,

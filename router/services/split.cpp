@@ -11,15 +11,14 @@ namespace jetway::services {
 namespace {
 
 constexpr std::uint32_t most_weight = 10'000;
-constexpr std::size_t longest_version = 32;
+
+}  // namespace
 
 bool is_version(std::string_view text) {
     const auto allowed = [](char c) { return c > ' ' && c <= '~' && c != ':' && c != ','; };
-    return !text.empty() && text.size() <= longest_version &&
+    return !text.empty() && text.size() <= Split::longest_version &&
            std::all_of(text.begin(), text.end(), allowed);
 }
-
-}  // namespace
 
 std::string Split::text() const {
     std::string text;
@@ -46,6 +45,13 @@ std::uint32_t Split::version_of(std::string_view caller) const {
         }
     }
     return version_number(parts_.back().version);
+}
+
+bool Split::admits(std::uint32_t version, std::uint32_t wanted) const {
+    return empty() || version == wanted || version == version_number({}) ||
+           std::ranges::any_of(parts_, [version](const Part& part) {
+               return part.weight > 0 && version_number(part.version) == version;
+           });
 }
 
 void Split::narrow(std::span<Candidate> candidates, std::string_view caller,
@@ -87,10 +93,11 @@ base::Result<Split> parse_split(std::string_view text) {
                         [&](const Split::Part& one) { return one.version == version; });
         if (!is_version(version) || !number || *number > most_weight || again ||
             split.parts_.size() == Split::most_versions) {
-            return base::Error{"EINVAL",
-                               "a split is `v1:80,v2:20`: up to 8 versions, each once and with a "
-                               "weight from 0 to 10000, not " +
-                                   base::in_quotes(text)};
+            return base::Error{
+                "EINVAL",
+                "a split is `v1:80,v2:20`: up to 8 versions of 64 characters, each once and with a "
+                "weight from 0 to 10000, not " +
+                    base::in_quotes(text)};
         }
         split.parts_.push_back({std::string(version), static_cast<std::uint32_t>(*number)});
         whole += *number;

@@ -19,6 +19,7 @@ namespace jetway::services {
 class Split {
 public:
     static constexpr std::size_t most_versions = 8;
+    static constexpr std::size_t longest_version = 64;
     struct Part {
         std::string version;
         std::uint32_t weight = 0;  // 0 to 10,000
@@ -32,6 +33,8 @@ public:
     // The caller's version, by version_number(). The split must not be empty.
     std::uint32_t version_of(std::string_view caller) const;
 
+    // False for a version without a share, unless it is the `wanted` one. Instances without a version pass.
+    bool admits(std::uint32_t version, std::uint32_t wanted = 0) const;
     // Leaves only candidates usable that have the `wanted` version, or else the caller's. If none of
     // them is usable, those of the other versions stay; if there are none either, all others.
     void narrow(std::span<Candidate> candidates, std::string_view caller,
@@ -43,6 +46,9 @@ public:
 private:
     std::vector<Part> parts_;
 };
+
+// True if a split can name this version.
+bool is_version(std::string_view text);
 
 // An empty text means that there is no split. Errors have the code EINVAL.
 base::Result<Split> parse_split(std::string_view text);

@@ -35,15 +35,26 @@ base::Result<StreamTarget> InstanceChoice::target_of(std::string_view destinatio
 }
 
 // HAProxy would not know which of a service's instances have the capability that was asked for.
+const ServiceEntry* InstanceChoice::whole_service(const StreamTarget& target) const {
+    const ServiceEntry* service = table().service(target.to, Takes::streams);
+    return service != nullptr && target.port == 0 && (service->name == target.to || !service->mixed)
+               ? service
+               : nullptr;
+}
+
+const ServiceEntry* InstanceChoice::ruled_service(const StreamTarget& target) const {
+    const ServiceEntry* service = whole_service(target);
+    return service != nullptr && service->http && !service->policy->rules.empty() ? service
+                                                                                  : nullptr;
+}
+
 const ServiceEntry* InstanceChoice::proxied_service(const StreamTarget& target,
                                                     base::Instant now) const {
-    if (target.is_direct || target.port != 0 || now < proxy_from_) {
-        return nullptr;
-    }
-    const ServiceEntry* service = table().service(target.to, Takes::streams);
+    const ServiceEntry* service =
+        target.is_direct || proxy_from_ == base::never ? nullptr : whole_service(target);
     const auto is_usable = [](const Offer& one) { return one.up() && one.takes == Takes::streams; };
     return service != nullptr && needs_proxy(*service) &&
-                   (service->name == target.to || !service->mixed) &&
+                   (now >= proxy_from_ || !service->policy->rules.empty()) &&
                    std::ranges::any_of(service->offers, is_usable)
                ? service
                : nullptr;

@@ -25,6 +25,7 @@ struct StreamCaller {
     // The program, if its listener's rules apply for as long as the stream lasts.
     std::shared_ptr<const Arrival> client{};
     bool is_query = false;  // see router/table/queries.h
+    bool has_watched_rules = false;  // the daemon refuses its requests if a rule matches them
 
     friend bool operator==(const StreamCaller&, const StreamCaller&) = default;
 };
@@ -64,10 +65,13 @@ public:
     // `destination` may end in `:port`.
     base::Result<StreamTarget> target_of(std::string_view destination) const;
 
-    // Before this time, streams go straight to the instances. At first there is no HAProxy.
+    // Before this time, streams go straight to the instances, unless there are `rules`. At first
+    // there is no HAProxy.
     void use_proxy_from(base::Instant when) { proxy_from_ = when; }
     // The service, if streams to this target go through HAProxy.
     const ServiceEntry* proxied_service(const StreamTarget& target, base::Instant now) const;
+    // The service, if its `rules` apply to the HTTP requests to this target.
+    const ServiceEntry* ruled_service(const StreamTarget& target) const;
 
     // Chooses by the policy of the service. `tried` are the ids of instances that have refused this
     // connection: then the result is another one, if the policy allows a further attempt. Errors
@@ -87,6 +91,7 @@ public:
 
 private:
     const RouteTable& table() const { return forwarding_.table(); }
+    const ServiceEntry* whole_service(const StreamTarget& target) const;
 
     const Forwarding& forwarding_;
     std::vector<base::Report>& reports_;

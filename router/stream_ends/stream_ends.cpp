@@ -36,6 +36,7 @@ StreamEnds::Opened StreamEnds::connect(std::string_view destination, const Strea
     if (!target) {
         return log_.note_refused(std::string(destination), caller.owner, target.error());
     }
+    target->is_direct = caller.has_watched_rules;
     if (const MachineEntry* machine =
             caller.is_query ? machine_for_query(of_.forwarding.table(), target->to) : nullptr) {
         target->wanted.capability = services::capability_number(services::queries_marker);
@@ -458,6 +459,15 @@ base::Result<void> StreamEnds::admit_to_instance(StreamEnd& end,
             std::string(not_reached_code),
             "`" + use.service + "` at " + of_.options.machine + " is not the primary"};
     }
+    if (const std::string_view aside = of_.forwarding.table().why_set_aside(
+            of_.options.machine, {.service = instance->service,
+                                  .instance = instance->number,
+                                  .address = instance->address});
+        !aside.empty()) {
+        return base::Error{
+            std::string(not_reached_code),
+            "`" + use.service + "` at " + of_.options.machine + ": " + std::string(aside)};
+    }
     const services::Policy* pool = of_.availability.pool_policy(use.service);
     incoming.is_query = request.is_query && pool != nullptr && pool->has_direct_queries() &&
                         instance->where.scheme == envelope::InstanceAddress::Scheme::http;
@@ -499,6 +509,7 @@ void StreamEnds::on_dial_failed(StreamEnd& end, const base::Error& why) {
     std::string detail = why.detail;
     if (use.purpose == Purpose::proxy) {
         log_.report("HTTP rules are not applied", use.service, use.owner, why);
+        detail = "the HTTP rules of " + use.service + " need HAProxy: " + detail;
     } else {
         log_.meter_refused(use.service);
         detail = use.service + " at " + of_.options.machine + ": " + detail;
@@ -520,7 +531,9 @@ void StreamEnds::on_outcome(const StreamEnd& end, bool is_good, base::Instant si
 
 bool StreamEnds::on_broken(StreamEnd& end, const base::Error& why, bool can_repeat) {
     std::optional<StreamEnd::Attempts> attempts;
-    if (can_repeat && why.code == not_reached_code && end.record.attempts) {
+    const bool needs_rules = end.use().purpose == Purpose::proxy && end.record.attempts &&
+                             choice_.ruled_service(end.record.attempts->target) != nullptr;
+    if (can_repeat && why.code == not_reached_code && end.record.attempts && !needs_rules) {
         on_outcome(end, false, end.record.since, of_.now);
         attempts = end.record.attempts;
         attempts->target.is_direct = true;
@@ -632,6 +645,28 @@ void StreamEnds::close_demoted(const services::InstanceKey& standby) {
     });
 }
 
+// Unlike a standby, an outdated primary would go on taking writes.
+void StreamEnds::close_outdated() {
+    const auto& outdated = of_.forwarding.table().promotions().outdated();
+    if (outdated.empty()) {
+        return;
+    }
+    cut_if([&](const StreamEnd::Record& record) -> std::optional<base::Error> {
+        const StreamUse& use = record.use;
+        const auto servers = outdated.find(use.service);
+        if (use.purpose != Purpose::instance || servers == outdated.end()) {
+            return std::nullopt;
+        }
+        const std::string& machine = use.opened_here ? use.machine : of_.options.machine;
+        const auto address = envelope::parse_instance_address(use.address);
+        if (!address || !servers->second.contains(services::instance_id(machine, *address))) {
+            return std::nullopt;
+        }
+        return base::Error{"shutdown", "`" + use.service + "` at " + machine + ": " +
+                                           std::string(why_set_aside(Standing::outdated))};
+    });
+}
+
 base::Error StreamEnds::shutting_down() const {
     return {"shutdown", "the router of " + of_.options.machine + " is shutting down"};
 }
@@ -665,11 +700,12 @@ void StreamEnds::stop_all() {
 }
 
 void StreamEnds::turn() {
-    for (const auto& [end, why] : std::exchange(cut_, {})) {
-        end->tell_cut(why);
-    }
     if (std::exchange(has_new_table_, false)) {
         review_opening();
+        close_outdated();
+    }
+    for (const auto& [end, why] : std::exchange(cut_, {})) {
+        end->tell_cut(why);
     }
     if (review_waiting_at_ <= of_.now) {
         review_waiting();

@@ -157,6 +157,7 @@ private:
                                          Incoming& incoming);
     std::optional<std::string> take_ticket(const std::string& ticket);
     void end_tickets(base::Instant until, const base::Error& why);
+    void close_outdated();
     template <typename Why>
     void cut_if(const Why& why_cut);
     base::Error shutting_down() const;

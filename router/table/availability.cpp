@@ -103,7 +103,7 @@ bool Availability::has_instance(const envelope::Address& to) const {
     const ServiceEntry* service = table_.service(to.service);
     const auto is_there = [&](const Offer& offer) {
         const MachineEntry& machine = table_.machine_at(offer.machine);
-        return offer.up() && machine.reachable() &&
+        return offer.up() && !offer.is_withdrawn && machine.reachable() &&
                (to.machine.empty() || to.machine == machine.name);
     };
     return service != nullptr && std::ranges::any_of(service->offers, is_there);

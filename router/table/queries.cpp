@@ -42,8 +42,8 @@ const MachineEntry* machine_for_query(const RouteTable& table, std::string_view 
     std::tuple<bool, bool, std::uint64_t> best_rank;
     for (const Offer& server : service->offers) {
         const MachineEntry& machine = table.machine_at(server.machine);
-        if (!server.up() || !marked.can(server.capabilities.get()) || !machine.reachable() ||
-            (!to.machine.empty() && to.machine != machine.name)) {
+        if (!server.up() || server.is_withdrawn || !marked.can(server.capabilities.get()) ||
+            !machine.reachable() || (!to.machine.empty() && to.machine != machine.name)) {
             continue;
         }
         const bool is_failing = std::ranges::any_of(service->offers, [&](const Offer& worker) {

@@ -37,7 +37,7 @@ Offer offer_of(const CatalogService& entry, std::uint32_t machine, std::string_v
                                                 : Takes::streams;
         if (address) {
             offer.reach = std::make_shared<const Offer::Reach>(
-                Offer::Reach{*address, services::instance_id(name, *address)});
+                Offer::Reach{*address, services::instance_id(name, *address), entry.primary});
         }
     } else if (entry.health == Health::detached && !entry.policy.empty()) {
         offer.takes = Takes::nothing;  // the entry is there for its policy
@@ -489,7 +489,32 @@ void RouteTable::replace_offers(Pending& of) {
 
 // --- What follows from it
 
+std::string_view why_set_aside(Standing standing) {
+    return standing == Standing::outdated
+               ? "it is an old primary: another server was promoted later"
+           : standing == Standing::disputed
+               ? "it is one of several primaries, and nobody knows which was promoted last"
+               : "";
+}
+
+std::string_view RouteTable::why_set_aside(std::string_view machine,
+                                           const CatalogService& entry) const {
+    if (const auto found =
+            entry.address.empty() || entry.health != Health::up || promotions_.stored().empty()
+                ? services_.end()
+                : services_.find(entry.service.name);
+        found != services_.end()) {
+        for (const Offer& offer : found->second.offers) {
+            if (offer.instance == entry.instance && machines_[offer.machine].name == machine) {
+                return router::why_set_aside(offer.standing);
+            }
+        }
+    }
+    return {};
+}
+
 void RouteTable::compute(ServiceEntry& service) {
+    promotions_.judge(service, own_index);
     service.nearest.clear();
     service.awaited.clear();
     service.here.clear();
@@ -517,6 +542,9 @@ void RouteTable::compute(ServiceEntry& service) {
         }
     }
     choose_policy(service);
+    for (Offer& offer : service.offers) {
+        offer.is_withdrawn = !service.policy->split.admits(offer.version);
+    }
     service.has_confined =
         has_seen_confined_ && std::ranges::any_of(service.offers, [this](const Offer& offer) {
             return machines_[offer.machine].is_confined;

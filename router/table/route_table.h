@@ -31,6 +31,7 @@
 #include "router/connections/options.h"
 #include "router/services/local_services.h"
 #include "router/services/policy.h"
+#include "router/table/promotions.h"
 #include "router/table/service_balance.h"
 #include "router/table/service_lags.h"
 
@@ -81,12 +82,18 @@ inline std::uint16_t distance_of(std::uint64_t penalties, std::uint64_t hops) {
 // What an instance takes: envelopes if it has attached, or else what the scheme of its address says.
 enum class Takes : std::uint8_t { envelopes, streams, ninep, nothing };
 
+// Whether a server that its machine lists as up may have connections: see Promotions.
+enum class Standing : std::uint8_t { good, outdated, disputed };
+// Empty for `good`.
+std::string_view why_set_aside(Standing standing);
+
 // An entry of a service in the catalog of one machine.
 struct Offer {
     // Where to connect to an instance.
     struct Reach {
         envelope::InstanceAddress address;
         std::uint64_t id = 0;  // see services::Candidate
+        envelope::PrimaryTerm primary{};
     };
 
     std::uint32_t machine = 0;  // its index
@@ -99,6 +106,8 @@ struct Offer {
     bool is_ejected = false;         // a pool's worker whose breaker is open
     bool is_failing = false;         // a pool's worker whose last jobs have failed
     bool awaits_worker = false;      // a pool has no worker at that machine, but expects one
+    bool is_withdrawn = false;       // the split gives its version no share
+    Standing standing = Standing::good;    // any other makes `health` unhealthy
     std::shared_ptr<const Reach> reach{};  // null for all that have no address
     std::uint64_t policy_revision = 0;
     std::shared_ptr<const services::Policy> policy{};  // null if the entry has none that we know
@@ -231,6 +240,12 @@ public:
     const MachineEntry* machine(std::string_view name) const;
     const ServiceEntry* service(std::string_view name, Takes what = Takes::envelopes) const;
 
+    // Why an instance that its catalog lists as up gets no connections. It is usually empty.
+    std::string_view why_set_aside(std::string_view machine,
+                                   const envelope::CatalogService& entry) const;
+    const Promotions& promotions() const { return promotions_; }
+    Promotions& promotions() { return promotions_; }
+
     const MachineEntry& self() const { return machines_[own_index]; }
     const MachineEntry& machine_at(std::uint32_t index) const { return machines_[index]; }
     // The machines that the table leaves out, because their routers are older than oldest_release.
@@ -340,6 +355,7 @@ private:
         std::string set_at;
     };
     Map<Commanded> commanded_;
+    Promotions promotions_;
     const services::Deployment* deployment_ = nullptr;  // for its shared policies
     std::uint64_t policy_rules_version_ = 0;
     std::vector<Pending> pending_;

@@ -178,6 +178,7 @@ void StoredState::freeze_decisions() {
 
 services::Decisions StoredState::lasting_decisions() const {
     services::Decisions decisions = carriers_.router().services().decisions();
+    decisions.promotions = carriers_.router().table().promotions().stored();
     std::erase_if(decisions.instances, [this](const services::Decisions::Instance& instance) {
         return is_transient_({instance.service, instance.address});
     });

@@ -3,7 +3,7 @@
 // The promises and iterators of publish(), flush() and subscribe(). topics.ts makes the decisions.
 
 import { JetwayError } from "./error.js";
-import { checkFilter, warningOf } from "./filters.js";
+import { checkFilter } from "./filters.js";
 import type { Log } from "./log.js";
 import { encodeBorrowed } from "./msgpack.js";
 import type { Protocol } from "./protocol.js";
@@ -120,10 +120,6 @@ export class TopicCalls {
       throw new TypeError(`ahead must be an integer from 0 to ${AHEAD_MAX}, and not ${ahead}`);
     }
     signal?.throwIfAborted();
-    const warning = warningOf(filter);
-    if (warning !== undefined) {
-      this.#host.log.warnAlways(warning);
-    }
     const now = performance.now();
     this.#protocol.connect(now);
     const subscriber = this.#protocol.topics.subscribe(filter, { ...options }, now);

@@ -5,8 +5,7 @@ from __future__ import annotations
 from .messages import JetwayError, not_run
 from .publications import checked_name
 
-FOREIGN_WILDCARDS = ("#", "+", ">")
-ADVICE = "After the name, `*` matches one part, and a final `**` the rest"
+FOREIGN_WILDCARDS = {"#": "**", "+": "*", ">": "**"}
 
 
 def check_filter(filter: str) -> None:
@@ -18,10 +17,6 @@ def check_filter(filter: str) -> None:
             raise
         message = f"{error.message}. The first part is a name and can't be a wildcard"
         raise not_run(JetwayError(error.code, message)) from None
-
-
-def warning_of(filter: str) -> str | None:
-    for part in filter.split("/"):
-        if part in FOREIGN_WILDCARDS:
-            return f"`{filter}` has the part `{part}`, which is no wildcard and matches only itself. {ADVICE}"
-    return None
+    meant = "/".join(FOREIGN_WILDCARDS.get(part, part) for part in filter.split("/"))
+    if meant != filter:
+        raise not_run(JetwayError("bad-topic", f"`{filter}` has a wildcard of MQTT or NATS: write `{meant}`"))

@@ -13,7 +13,6 @@ from typing import Any
 
 from . import trace
 from .engine import Engine, logger
-from .filters import warning_of
 from .messages import JetwayError
 from .records import FLUSH, SUBSCRIBE, Call
 from .subscriber import Message, Subscriber
@@ -32,8 +31,6 @@ def new_subscriber(filter: str, callback: Callback | None, latest: bool, direct:
         raise TypeError(f"the callback of {filter} must be a function, not {type(callback).__name__}")
     subscriber = Subscriber(filter, latest, direct, ahead)
     subscriber.has_callback = callback is not None
-    if warning := warning_of(filter):
-        logger.warning("%s", warning)
     return subscriber
 
 

@@ -90,6 +90,7 @@ void Doors::open_ipv6() {
     if (steering) {
         ipv6_listener_ = std::move(*listener);
         ipv6_steering_ = std::move(*steering);
+        fence(*ipv6_steering_);
     }
 }
 
@@ -117,6 +118,17 @@ void Doors::open() {
     }
     listener_ = std::move(*listener);
     steering_ = std::move(*steering);
+    fence(*steering_);
+}
+
+void Doors::fence(const io::Steering& steering) {
+    if (const base::Result<void> fenced = steering.fence(); !fenced) {
+        carriers_.report(
+            {base::Report::Level::warning,
+             "virtual IPs can lead to local servers while the router is down",
+             {{"why", fenced.error().detail},
+              {"do", "use Linux 5.10 or newer, with the modules nf_tables and nft_socket"}}});
+    }
 }
 
 // `jetway doctor` shows the report for some minutes. So it comes again while programs ask for names.

@@ -180,7 +180,7 @@ base::Result<void> NameServer::update(const config::MachineConfig& machine,
 
 void NameServer::follow_resolv_conf() {
     if (config_.listen.empty()) {
-        return;
+        return resolv_watcher_->release();
     }
     resolv_timer_.set(carriers_.loop().now() + ResolvWatcher::poll_interval);
     const base::Result<ResolvFile> file = ResolvFile::read();
@@ -208,7 +208,7 @@ void NameServer::follow_resolv_conf() {
         forwarder_.set_servers(others);
     }
     if (::access("/etc", W_OK) == 0) {
-        resolv_watcher_->on_poll(*file, takeover);
+        resolv_watcher_->on_poll(*file, takeover, !sockets_.empty() && resolv_watcher_->guard());
     }
 }
 
@@ -518,7 +518,8 @@ std::optional<std::vector<names::Instance>> NameServer::find(std::string_view na
                                      !base::is_wildcard_host(address.host);
         instances.push_back(
             {.machine = machine.name,
-             .healthy = offer.up() && machine.takes_streams() && !service->avoids(machine),
+             .healthy = offer.up() && machine.takes_streams() && !service->avoids(machine) &&
+                        (!offer.is_withdrawn || !config_.endpoints),
              .weight = offer.weight,
              .port = address.port,
              .ipv4 =

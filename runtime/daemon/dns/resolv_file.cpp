@@ -180,7 +180,17 @@ bool ResolvFile::is_outdated() const {
     if (!is_ours()) {
         return !names::has_stacking_resolver(current_);
     }
-    return is_backup_newer_ && current_ != std::string(names::setup_mark) + text_for(*record_);
+    return is_backup_newer_ && record_->with_fallback(current_, false) !=
+                                   std::string(names::setup_mark) + text_for(*record_);
+}
+
+bool ResolvFile::needs_fallback_change(bool is_router_up) const {
+    return record_ && is_ours() && record_->with_fallback(current_, is_router_up) != current_ &&
+           !is_outdated();
+}
+
+base::Result<void> ResolvFile::set_fallback(bool is_router_up) const {
+    return record_ ? replace(record_->with_fallback(current_, is_router_up)) : base::Result<void>();
 }
 
 bool ResolvFile::needs_domain(const std::string& domain) const {

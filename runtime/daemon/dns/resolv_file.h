@@ -53,7 +53,10 @@ public:
     bool is_outdated() const;
     // True if the takeover is in effect, but for another domain.
     bool needs_domain(const std::string& domain) const;
+    // True if the file is ours and current, but see Takeover::with_fallback().
+    bool needs_fallback_change(bool is_router_up) const;
 
+    base::Result<void> set_fallback(bool is_router_up) const;
     base::Result<void> write_record(const names::Takeover& takeover) const;
     // Fails with EAGAIN if another program has rewritten the file since this snapshot.
     base::Result<void> take_over(const names::Takeover& takeover) const;

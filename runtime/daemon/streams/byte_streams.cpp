@@ -88,12 +88,26 @@ std::unique_ptr<StreamSocket> ByteStreams::socket_for(std::unique_ptr<io::Stream
 }
 
 template <typename Destination>
+router::StreamCaller ByteStreams::with_watch(StreamSocket& socket, const Destination& destination,
+                                             router::StreamCaller caller) {
+    if constexpr (std::is_same_v<Destination,
+                                 std::string>) {  // HAProxy's targets have had their rules
+        if (http::RequestWatch::Test test = proxy_.test_of_rules(destination)) {
+            socket.watch_requests(std::move(test));
+            caller.has_watched_rules = true;
+        }
+    }
+    return caller;
+}
+
+template <typename Destination>
 base::Result<StreamSocket*> ByteStreams::connect(std::unique_ptr<StreamSocket> socket,
                                                  const Destination& destination,
                                                  const router::StreamCaller& caller) {
     const base::Result<void> spare = check_spare_files();
     const router::StreamEnds::Opened end =
-        spare ? ends().connect(destination, caller, *socket) : spare.error();
+        spare ? ends().connect(destination, with_watch(*socket, destination, caller), *socket)
+              : spare.error();
     if (!end) {
         socket->reset(end.error());
         return end.error();
@@ -221,7 +235,9 @@ void ByteStreams::dequeue(QueuedConnections::Program program,
                           const std::shared_ptr<router::StreamEnd>& from_worker) {
     std::unique_ptr<StreamSocket> socket = socket_for(std::move(program.socket));
     const router::StreamEnds::Opened end =
-        !from_worker ? ends().connect(program.destination, program.caller, *socket)
+        !from_worker
+            ? ends().connect(program.destination,
+                             with_watch(*socket, program.destination, program.caller), *socket)
         : ends().accept(*from_worker, *socket) ? router::StreamEnds::Opened(from_worker)
                                                : base::Error{"no-instance", "the server has gone"};
     if (!end) {

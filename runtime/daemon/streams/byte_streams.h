@@ -86,6 +86,9 @@ private:
                                              std::function<void()> on_opened = {});
     // `destination`: see StreamEnds::connect().
     template <typename Destination>
+    router::StreamCaller with_watch(StreamSocket& socket, const Destination& destination,
+                                    router::StreamCaller caller);
+    template <typename Destination>
     base::Result<StreamSocket*> connect(std::unique_ptr<StreamSocket> socket,
                                         const Destination& destination,
                                         const router::StreamCaller& caller);

@@ -29,6 +29,21 @@ services::Wanted like(const router::Offer& offer, const services::Policy& policy
     return {.version = offer.version};
 }
 
+// As the ACLs of ingress::detours_of() do.
+bool matches_request(const services::Rule& rule, const http::HttpHead& head) {
+    if (!rule.is_for_path()) {
+        const std::pair field(http::lower_case(rule.header), rule.value);
+        return std::ranges::count(head.fields, field) > 0;
+    }
+    std::string_view path = std::string_view(head.target).substr(0, head.target.find('?'));
+    if (const std::size_t scheme = path.find("://");
+        !path.starts_with('/') && scheme != std::string_view::npos) {
+        path.remove_prefix(std::min(path.find('/', scheme + 3), path.size()));
+    }
+    return (std::string(path) + "/")
+        .starts_with(rule.value.ends_with('/') ? rule.value : rule.value + "/");
+}
+
 }  // namespace
 
 // Reads the PROXY line of a connection from HAProxy.
@@ -105,7 +120,8 @@ std::string ServiceProxy::problem() const {
     });
     if (!with_rules.empty() && (!failure_.empty() || !haproxy::is_installed())) {
         return "callers here reach " + with_rules + " without its HTTP rules: " +
-               (haproxy::is_installed() ? failure_ : std::string(haproxy::not_installed));
+               (haproxy::is_installed() ? failure_ : std::string(haproxy::not_installed)) +
+               ". A request fails if `rules` could lead it elsewhere";
     }
     return without_http.empty() ? std::string()
                                 : "callers reach " + without_http +
@@ -351,6 +367,25 @@ void ServiceProxy::give_up(const base::Error& why) {
 }
 
 // --- Callers
+
+http::RequestWatch::Test ServiceProxy::test_of_rules(const std::string& destination) const {
+    const router::InstanceChoice& choice =
+        carriers_.router().stream_ends(carriers_.loop().now()).choice();
+    const base::Result<StreamTarget> target = choice.target_of(destination);
+    const router::ServiceEntry* service = target ? choice.ruled_service(*target) : nullptr;
+    if (service == nullptr || (needs_proxy(*service) && (applied_ || haproxy::is_installed()))) {
+        return {};
+    }
+    return [this, name = service->name](const http::HttpHead& head) -> base::Result<void> {
+        const router::ServiceEntry* now = carriers_.router().table().service(name);
+        if (now != nullptr && std::ranges::any_of(now->policy->rules.all(), [&](const auto& rule) {
+                return matches_request(rule, head);
+            })) {
+            return base::Error{"no-instance", "a rule of " + name + " matches this request"};
+        }
+        return {};
+    };
+}
 
 // HAProxy shares a connection to an instance only among requests with the same line. So the line
 // has no port of the caller.

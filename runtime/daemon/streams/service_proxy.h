@@ -16,6 +16,7 @@
 
 #include "base/failure_log.h"
 #include "faces/ingress/service_proxy.h"
+#include "protocols/http/request_watch.h"
 #include "runtime/daemon/carriers.h"
 #include "runtime/haproxy/control.h"
 #include "runtime/io/sockets/listener.h"
@@ -47,6 +48,9 @@ public:
     // Calls `on_ready` once, as soon as HAProxy has the service's present rules and instances.
     void when_ready(const std::string& service, OnReady on_ready);
     Admitted admit(StreamCaller caller);
+    // If HAProxy can't apply the destination's `rules`, the test refuses each request that one of them
+    // matches. Otherwise it is empty.
+    http::RequestWatch::Test test_of_rules(const std::string& destination) const;
 
     // Call it in each turn.
     void follow_table() {

@@ -53,8 +53,40 @@ void StreamSocket::abort(const base::Error& why) {
 
 // --- From the program
 
+void StreamSocket::send_watched(base::ByteView bytes) {
+    std::string passed;
+    const base::Result<void> allowed = watch_->feed(base::as_text(bytes), passed);
+    if (allowed) {
+        if (!passed.empty()) {
+            end_->send(base::as_bytes(passed), nullptr, loop_.now());
+        }
+        if (end_->room() == 0) {
+            socket_->stop_reading();
+        }
+        return;
+    }
+    const base::Error why{"no-instance",
+                          "the service's HTTP rules need HAProxy at this machine, and "
+                          "`jetway doctor` says what is missing: " +
+                              allowed.error().detail};
+    // A client would take the status for that of an earlier request which still waits.
+    if (!passed.empty() || !to_write_.empty() || socket_->busy()) {
+        return abort(why);
+    }
+    const std::string response =
+        "HTTP/1.1 503 Service Unavailable\r\nConnection: close\r\nContent-Type: text/plain\r\n"
+        "X-Error: no-haproxy\r\nContent-Length: " +
+        std::to_string(why.detail.size() + 1) + "\r\n\r\n" + why.detail + "\n";
+    socket_->end_with({response.begin(), response.end()}, std::chrono::seconds(2));
+    end_->reset(why, loop_.now());
+    owner_.on_gone(*end_);
+}
+
 void StreamSocket::Program::on_read(base::ByteView bytes,
                                     const std::shared_ptr<base::Bytes>& owner) {
+    if (of.watch_) {
+        return of.send_watched(bytes);
+    }
     of.end_->send(bytes, &owner, of.loop_.now());
     if (of.end_->room() == 0) {
         of.socket_->stop_reading();

@@ -10,6 +10,7 @@
 #include <memory>
 #include <vector>
 
+#include "protocols/http/request_watch.h"
 #include "router/stream_ends/stream_end.h"
 #include "runtime/io/loop/loop.h"
 #include "runtime/io/sockets/stream.h"
@@ -32,6 +33,10 @@ public:
     StreamSocket(Owner& owner, io::Loop& loop, std::unique_ptr<io::Stream> socket,
                  std::function<void()> on_opened);
 
+    // A request that fails the test gets the status 503, and ends the connection. Call it first.
+    void watch_requests(http::RequestWatch::Test test) {
+        watch_ = std::make_unique<http::RequestWatch>(std::move(test));
+    }
     // Begins to read. Call it once.
     void join(std::shared_ptr<router::StreamEnd> end);
     // The same for a socket from which these bytes were read, and perhaps its end.
@@ -69,6 +74,7 @@ private:
     void on_room() override;
     void on_finished() override;
     void on_broken(const base::Error& why) override;
+    void send_watched(base::ByteView bytes);
     void list();
     void write();
 
@@ -81,6 +87,7 @@ private:
     bool to_end_ = false;         // the program gets the end after `to_write_`
     bool has_ended_ = false;      // the program sends nothing more
     bool is_listed_ = false;      // flush() will be called
+    std::unique_ptr<http::RequestWatch> watch_;
     Program program_{*this};
     std::unique_ptr<io::Stream> socket_;
 };

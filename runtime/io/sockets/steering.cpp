@@ -10,6 +10,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstddef>
@@ -19,6 +20,7 @@
 #include "base/bytes.h"
 #include "runtime/io/loop/descriptor.h"
 #include "runtime/io/loop/handle.h"
+#include "runtime/io/sockets/fence.h"
 
 namespace jetway::io {
 
@@ -266,7 +268,17 @@ base::Result<void> Steering::keep_route() const {
     return {};
 }
 
+base::Result<void> Steering::fence() const {
+    const Ipv6 first = ipv6_of(range_.first);
+    Ipv6 mask = ipv6_of(range_.mask());
+    const std::size_t prefix = first.size() - sizeof(std::uint32_t);
+    std::fill_n(mask.begin(), prefix, 0xff);
+    const std::size_t begin = family_ == Family::ipv6 ? 0 : prefix;
+    return fence_off(base::ByteView(first).subspan(begin), base::ByteView(mask).subspan(begin));
+}
+
 Steering::~Steering() {
+    static_cast<void>(fence());  // a firewall may have flushed all rules
     if (needs_route()) {
         static_cast<void>(change_route(RTM_DELROUTE, range_, family_));
     }

@@ -42,6 +42,8 @@ public:
 
     // Adds the route if it is missing. Network managers delete routes that they don't know.
     base::Result<void> keep_route() const;
+    // Keeps local servers from getting the range's UDP, and its TCP after the steering has ended.
+    base::Result<void> fence() const;
 
 private:
     Steering(int link, const base::Ipv4Range& range, Family family)

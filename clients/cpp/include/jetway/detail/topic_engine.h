@@ -99,11 +99,6 @@ public:
         check_topic(filter, true);
         State state = std::make_shared<SubscriptionState>();
         Lock lock = enter();
-        if (const std::string warning = warning_of_filter(filter); !warning.empty()) {
-            owner_.warn(warning);
-            leave(lock);
-            lock.lock();
-        }
         const Time deadline = deadline_after(timeout_);
         turned_.wait_until(lock, deadline, [this] { return !topics_.is_starting(); });
         state->id =

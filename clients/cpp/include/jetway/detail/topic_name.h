@@ -13,26 +13,13 @@ inline std::string_view name_of_topic(std::string_view topic) {
     return topic.substr(0, topic.find('/'));
 }
 
-// MQTT and NATS have these wildcards. Here they are ordinary text.
+// MQTT and NATS have these wildcards. A filter with one would silently match nothing.
 inline bool is_foreign_wildcard(std::string_view part) {
     return part == "#" || part == "+" || part == ">";
 }
 
 inline constexpr const char* wildcards_advice =
     "After the name, `*` matches one part, and a final `**` the rest";
-
-// Returns an empty text unless a part of the filter is a wildcard of MQTT or NATS.
-inline std::string warning_of_filter(std::string_view filter) {
-    for (std::string_view rest = filter.substr(name_of_topic(filter).size()); !rest.empty();) {
-        const std::string_view part = name_of_topic(rest.substr(1));
-        if (is_foreign_wildcard(part)) {
-            return "`" + std::string(filter) + "` has the part `" + std::string(part) +
-                   "`, which is no wildcard and matches only itself. " + wildcards_advice;
-        }
-        rest.remove_prefix(1 + part.size());
-    }
-    return {};
-}
 
 // Throws JetwayError `bad-topic`.
 inline void check_topic(std::string_view topic, bool is_filter) {
@@ -68,6 +55,11 @@ inline void check_topic(std::string_view topic, bool is_filter) {
     for (std::string_view rest = topic.substr(name.size()); !rest.empty();) {
         const std::string_view part = name_of_topic(rest.substr(1));
         rest.remove_prefix(1 + part.size());
+        if (is_filter && is_foreign_wildcard(part)) {
+            const std::string_view before = topic.substr(0, topic.size() - rest.size() - 1);
+            throw wrong("has a wildcard of MQTT or NATS: write `" + std::string(before) +
+                        (part == "+" ? "*" : "**") + std::string(rest) + "`");
+        }
         if (part.empty()) {
             throw wrong("has an empty part");
         }
