@@ -178,9 +178,9 @@ base::Error NinepClient::with_reason(base::Error refusal) {
     }
     const ninep::Fid root = std::exchange(router_root_, ninep::no_fid);  // its own errors have none
     if (const base::Result<mounts::Client::Found> file = walk_names(root, {"route", "error"})) {
-        if (const auto opened = open(file->fid, {.read = true})) {
-            const base::Bytes line = read(file->fid, 0).value_or(base::Bytes());
-            refusal.detail = base::as_text(line).substr(0, base::as_text(line).find('\n'));
+        const auto opened = open(file->fid, {.read = true});
+        if (const base::Result<base::Bytes> line = opened ? read(file->fid, 0) : opened.error()) {
+            refusal.detail = base::as_text(*line).substr(0, base::as_text(*line).find('\n'));
         }
         static_cast<void>(clunk(file->fid));
     }

@@ -466,8 +466,9 @@ std::optional<Routing> parse_routing(std::string_view text, config::Problems& pr
     const Section section(*root, "a map with `routes`, or with `keys`, `default` and `placements`",
                           problems);
     Reader(section, routing, dead_rules).read();
-    if (routing.placements.empty() && problems.empty()) {
-        problems.add({}, "expected `routes`, `keys` or `default`: no request has a place to go");
+    if (routing.placements.empty() && routing.services.empty() && problems.empty()) {
+        problems.add(
+            {}, "expected `routes`, `keys`, `default` or `services`: no request has a place to go");
     }
     config::report_lookalikes(text, problems);
     if (!problems.empty()) {

@@ -28,7 +28,6 @@ using RequestId = std::uint64_t;
 struct ServiceRequest {
     std::string destination;
     base::Bytes data;  // sent as msgpack bin
-    bool is_json = false;  // then `data` is JSON text, and so is the answer
     std::map<std::string, std::string> headers;
     std::string reply_to;  // if it is set, the answer goes there and not to us
     base::Duration timeout = std::chrono::seconds(30);
@@ -37,6 +36,7 @@ struct ServiceRequest {
     // Asked when the request ends without an answer: true if the service shall still work on it.
     std::function<bool()> is_detached{};
     const Client* client = nullptr;  // whose rules apply
+    bool is_json = false;            // then `data` is JSON text, and so is the answer
 };
 
 class ServiceClient {

@@ -44,7 +44,7 @@ std::vector<ServiceView> services_of(const router::Router& router) {
             InstanceView instance;
             instance.machine = std::string(view.machine);
             instance.number = entry.instance;
-            instance.health = router.table().why_set_aside(view.machine, entry).empty()
+            instance.health = router.forwarding().table().why_set_aside(view.machine, entry).empty()
                                   ? entry.health
                                   : envelope::Health::unhealthy;
             instance.address = entry.address;

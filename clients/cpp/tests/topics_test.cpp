@@ -75,26 +75,21 @@ TEST_CASE("a callback that always has another message doesn't starve handlers") 
     CHECK(busy.is_closed());
 }
 
-TEST_CASE("a callback needs no options, and a wildcard of MQTT is a literal with one warning") {
+TEST_CASE("a callback needs no options, and a wildcard of MQTT is refused") {
     const Router router;
-    std::vector<std::string> lines;
     jetway::Options options;
-    options.log = [&](int level, std::string_view text) {
-        if (level <= 4) {
-            lines.emplace_back(text);
-        }
-    };
     options.on_error = [](const jetway::JetwayError& why) { FAIL(why.code); };
     jetway::Client client(router.path(), options);
     const auto plain = client.subscribe("temp/c#", {});
-    const auto literal = client.subscribe("temp/#", [&](const auto& message) {
+    const auto literal = client.subscribe("temp/*", [&](const auto& message) {
         CHECK(message.topic == "temp/#");
         client.close();
     });
     client.publish("temp/#");
     client.run();
-    REQUIRE(lines.size() == 1);
-    CHECK(lines[0].find("`**`") != std::string::npos);
+    CHECK_THROWS_WITH(jetway::detail::check_topic("temp/#", true), doctest::Contains("`temp/**`"));
+    CHECK_THROWS_WITH(jetway::detail::check_topic("temp/+/a", true),
+                      doctest::Contains("`temp/*/a`"));
     for (const char* filter : {"#", "+/hall", ">", "*/hall", "**"}) {
         CHECK_THROWS_WITH(jetway::detail::check_topic(filter, true),
                           doctest::Contains("can't be a wildcard"));

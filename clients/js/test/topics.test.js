@@ -183,15 +183,12 @@ test("the refusal of a callback's subscription goes to onError, unless await thr
   assert.deepEqual(codes, ["forbidden"]);
 });
 
-test("a wildcard of MQTT or NATS is a literal with one warning", async (test) => {
+test("a wildcard of MQTT or NATS is refused", async (test) => {
   const client = (await Router.start(test)).client({ onError: assert.fail });
-  const warned = test.mock.method(console, "warn", () => {});
-  for (const topic of ["temp/#", "temp/+/+", "temp/>", "temp/c#"]) {
-    const subscription = await client.subscribe(topic);
-    client.publish(topic);
-    assert.equal((await subscription.get()).topic, topic);
+  await client.subscribe("temp/c#");
+  for (const [filter, meant] of [["temp/#", "temp/**"], ["temp/+/+", "temp/*/*"], ["temp/>", "temp/**"]]) {
+    assert.throws(() => client.subscribe(filter), (error) => error.code === "bad-topic" && error.message.endsWith(`\`${meant}\``));
   }
-  assert.deepEqual(warned.mock.calls.map(({ arguments: [text] }) => text.includes("`**`")), [true, true, true]);
   for (const filter of ["#", "+/hall", ">", "*/hall", "**"]) {
     assert.throws(() => client.subscribe(filter), { code: "bad-topic", message: /can't be a wildcard/ });
   }

@@ -250,15 +250,14 @@ class Subscribers(test_clients.TestCase):
             client.subscribe("temp/other", print)
             self.assertEqual((await errors.get()).destination, "temp/other")
 
-    def test_a_wildcard_of_mqtt_or_nats_is_a_literal_with_one_warning(self):
+    def test_a_wildcard_of_mqtt_or_nats_is_refused(self):
         errors = []
         with self.client(blocking.Client, on_error=errors.append) as client:
-            for topic in "temp/#", "temp/+/+", "temp/>":
-                with self.assertLogs("jetway", "WARNING") as logs, client.subscribe(topic) as literal:
-                    client.subscribe("temp/c#").close()
-                    client.publish(topic)
-                    self.assertEqual(literal.get(TIMEOUT).topic, topic)
-                self.assertEqual(["`**`" in line for line in logs.output], [True])
+            client.subscribe("temp/c#").close()
+            for filter, meant in ("temp/#", "temp/**"), ("temp/+/+", "temp/*/*"), ("temp/>", "temp/**"):
+                with self.refuses_with("bad-topic") as refused:
+                    client.subscribe(filter)
+                self.assertIn(f"write `{meant}`", refused.error.message)
             for filter in "#", "+/hall", ">", "*/hall", "**":
                 with self.refuses_with("bad-topic") as refused:
                     client.subscribe(filter)

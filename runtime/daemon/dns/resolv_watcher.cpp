@@ -40,7 +40,9 @@ ResolvWatcher::ResolvWatcher(io::Loop& loop, OnReport on_report)
     : loop_(loop), on_report_(std::move(on_report)) {}
 
 void ResolvWatcher::release() {
-    repair_ = nullptr;
+    if (repair_) {
+        repair_->wait(std::chrono::seconds(1));
+    }
     if (const base::Result<ResolvFile> file = guard_ ? ResolvFile::read() : base::Error{};
         file && file->record() && file->needs_fallback_change(false)) {
         static_cast<void>(repair_resolv_file(*file, *file->record(), false));

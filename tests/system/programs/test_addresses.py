@@ -1,8 +1,10 @@
 """IPv6, several ports, and finding services by what they can do: docs/streams.md."""
 
 import json
+import sys
 import unittest
 
+from tests.fixtures.harness import until
 from tests.fixtures.meshes.square import CURL_RESET
 from tests.fixtures.meshes.web_mesh import GOOD, OTHER, WebMesh
 
@@ -17,6 +19,18 @@ class Addresses(WebMesh):
         self.start(0)
         self.has(1, "mail")
         self.has(1, "relay")
+
+    def test_a_virtual_ip_never_leads_to_a_local_server(self):
+        hosts = [self.at("a", "dig", "+short", kind, "mail.mesh.internal").stdout.strip() for kind in ("A", "AAAA")]
+        local = self.world.process("local", *self.net.inside("a"), sys.executable, "-m", "http.server", "-b", "::", GOOD)
+        local.expected = (-15,)
+
+        def reaches(host):
+            return self.at("a", "curl", "-s", "-m", 5, f"http://{f'[{host}]' if ':' in host else host}:{GOOD}/")
+        until(lambda: reaches("127.0.0.1").returncode == 0)
+        self.assertEqual([f"c:{GOOD}" in reaches(host).stdout for host in hosts], [True, True])
+        self.a.kill()
+        self.assertEqual([reaches(host).returncode for host in (*hosts, "127.0.0.1", "::1")], [7, 7, 0, 0])
 
     def test_a_virtual_ip_of_each_family_has_all_ports(self):
         self.assertRegex(self.at("a", "dig", "+short", "AAAA", "mail.mesh.internal").stdout, "^fd6a:6574:7761::7f")

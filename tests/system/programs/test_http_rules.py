@@ -278,8 +278,8 @@ class Surroundings(WebMesh):
         self.assertEqual({(one["from"], one["authenticated"]) for one in finished},
                          {("user 0 at a", "true"), ("user 4321 at a", "true")})
 
-    def test_without_haproxy_requests_pass_and_check_and_doctor_say_so(self):
-        self.write(c=service(GOOD, more='rules: ["path=/api:version=v2"]'))
+    def test_without_haproxy_only_a_request_that_a_rule_matches_fails(self):
+        self.write(c=service(GOOD, more='timeout: 5s, rules: ["path=/api:version=v2", "X-Beta=yes:service=x"]'))
         empty = self.world.write("empty", "")
         folders = (pathlib.Path(folder, "haproxy") for folder in os.environ["PATH"].split(":"))
         hidden = "; ".join(f"mount --bind {empty} {file}" for file in folders if file.exists())
@@ -287,6 +287,13 @@ class Surroundings(WebMesh):
         self.net.inside = lambda machine: [*plain(machine), "sh", "-c", hidden + '; exec "$@"', "-"]
         self.start(1)
         self.assertEqual(self.curl(WEB), {"c:8001": 1})
+
+        def statuses(*words):
+            return self.at("a", "curl", "-s", "-o", "/dev/null", "-o", "/dev/null", "-w", "%{http_code} ", *words).stdout
+        self.assertEqual(statuses("http://web/apiary", "http://web/api?x"), "200 503 ")
+        self.assertEqual(statuses("-H", "x-beta: yes", "http://web/", "http://web/"), "503 503 ")
+        self.assertNotIn("200", statuses("--http2-prior-knowledge", "http://web/"))
+        self.assertIn("need HAProxy", self.jetway("request", "web", "x", "--header", ":path=/api/x", code=1))
         self.assertIn("HAProxy is not installed", self.at("a", BINARY, "check", self.file).stderr)
         findings = json.loads(self.at("a", BINARY, "doctor", "--json", "--socket", self.a.socket).stdout)["findings"]
         self.assertIn("callers here reach web without its HTTP rules: HAProxy is not installed", str(findings))

@@ -12,7 +12,7 @@ INTERVAL = SLOW  # seconds between two checks
 AS_POSTGRES = ["setpriv", "--reuid=postgres", "--regid=postgres", "--clear-groups", "env", "--chdir=/"]
 
 
-class Standby(Square):
+class Servers(Square):
     by_name = True
 
     def register(self, machine, service, port, check):
@@ -43,6 +43,8 @@ class Standby(Square):
                            "-c", "primary_conninfo=host=127.0.0.1 port=5201")
         return data
 
+
+class Standby(Servers):
     def test_new_connections_follow_a_replica_that_is_promoted_under_load(self):
         primary = self.serve_postgres()
         self.start()
@@ -90,7 +92,7 @@ class Standby(Square):
         self.await_health("db", b="standby", c="up")
         self.assertNotIn("primaries", run_jetway("doctor", socket=self.routers["a"].socket).stdout)
         self.sql("b", "127.0.0.1", "select pg_promote()")
-        self.await_health("db", b="up", c="up")
+        self.await_health("db", b="up", c="unhealthy")
         found = run_jetway("doctor", socket=self.routers["a"].socket).stdout
         self.assertEqual(found.count("db has several primaries"), 1, found)
 

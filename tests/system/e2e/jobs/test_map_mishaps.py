@@ -31,11 +31,32 @@ class Outputs(GatedMesh):
         self.succeeds(self.map("--folders", "--header", "q=7"))
         self.write({"a": b"other"})
         os.utime(self.out / "a", (1, 1))
-        self.fails(self.map("--folders", "--header", "q=7"), 0, f"{self.inputs}/a or --header has changed")
-        self.assertEqual(self.outputs(), {"a/deep/one": b"7\n"})
-        self.succeeds(self.map("--folders", "--header", "q=8", "--update"))
+        self.succeeds(self.map("--folders", "--header", "q=7"))
+        self.assertEqual(self.outputs(), {"a/deep/other": b"7\n"})
+        self.succeeds(self.map("--folders", "--header", "q=8"))
         self.assertEqual(self.outputs(), {"a/deep/other": b"8\n"})
         self.fails(self.map("--folders", "--header", "q=8", "--update"), 0, "0 done, 0 failed, 1 had")
+
+    def test_the_content_decides_if_size_and_time_are_the_same(self):
+        self.worker("cat")
+        for content, words in (b"one", "1 done"), (b"one", "0 done"), (b"two", "1 done"):
+            self.write({"a": content, ".hidden": b""})
+            os.utime(self.inputs / "a", (1, 1))
+            done = self.map()
+            self.fails(done, 0, words)
+            self.assertIn(f"left out, such as {self.inputs}/.hidden", done.stderr)
+            self.assertEqual(self.outputs(), {"a": content})
+
+    def test_an_old_file_that_no_map_has_made_is_replaced_only_on_request(self):
+        self.write({"a": b"new"})
+        self.worker("cat")
+        self.out.mkdir(exist_ok=True)
+        (self.out / "a").write_text("mine")
+        os.utime(self.out / "a", (1, 1))
+        self.fails(self.map(), 1, "--update replaces it")
+        self.assertEqual(self.outputs(), {"a": b"mine"})
+        self.succeeds(self.map("--update"))
+        self.assertEqual(self.outputs(), {"a": b"new"})
 
     def test_a_foreign_folder_is_never_replaced_and_an_empty_one_is_no_output(self):
         self.write({"a": b"1", "b": b"2"})
@@ -107,13 +128,11 @@ class Outputs(GatedMesh):
         self.assertEqual(caller.wait(30), 0)
         self.assertIn("20 done, 0 failed, 1 had an output already", caller.text())
 
-    def test_a_log_that_keeps_growing_gets_an_output_unless_the_map_is_strict(self):
+    def test_a_log_that_keeps_growing_fails_the_map_and_gets_an_output_unless_that_is_strict(self):
         self.write({"log": b"line\n"})
         self.worker(f"{COPY}; echo line >>{self.inputs}/log", "--files")
-        done = self.map()
-        self.succeeds(done)
+        self.fails(self.map(), 1, f"{self.inputs}/log has changed")
         self.assertEqual(set(self.outputs()["log"].split()), {b"line"})
-        self.assertIn(f"{self.inputs}/log or --header has changed", done.stderr)
         (self.out / "log").unlink()
         self.fails(self.map("--strict"), 1, "the file changes while it is converted")
         self.assertEqual(self.outputs(), {})
@@ -139,12 +158,13 @@ class Outputs(GatedMesh):
         self.assertEqual(self.succeeds(self.at("hub", "request", "work", "x", "--header", "q=\udcff")).strip(), "x")
         self.succeeds(self.map())
 
-    def test_it_names_empty_outputs_and_dropped_files(self):
-        self.write({"a": b""})
-        self.worker(f'{COPY}; touch "$JETWAY_OUT-0.ts"', "--files")
+    def test_it_names_empty_outputs_and_fails_an_input_with_further_files(self):
+        self.write({"a": b"", "b": b"1"})
+        self.worker(f'{COPY}; [ ! -s "$JETWAY_IN" ] || touch "$JETWAY_OUT-0.ts"', "--files")
         done = self.map()
-        self.fails(done, 0, "1 output is empty")
-        self.fails(done, 0, "out-0.ts, which is dropped")
+        self.fails(done, 1, "1 output is empty")
+        self.fails(done, 1, "has also written out-0.ts")
+        self.assertEqual(self.outputs(), {"a": b""})
 
     def test_a_list_keeps_its_paths_and_bad_entries_fail_alone(self):
         self.write({"deep/a": b"1", "unlisted": b"2", "n" * 255: b"3"})
@@ -168,7 +188,7 @@ class Outputs(GatedMesh):
         self.assertEqual(self.succeeds(done), "3\n2\n")
         done = self.at("hub", "map", "work", stdin=f"a\n{'x' * 2**21}\nbc\n")
         self.fails(done, 2, "more than 1 MiB")
-        self.assertEqual(done.stdout, "1\n2\n")
+        self.assertEqual(done.stdout, "2\n3\n")
         self.fails(self.at("hub", "map", "work", "--strict", inside=WITH_UTF16), 2, "UTF-16")
 
     def test_lists_from_windows_give_the_same_lines(self):

@@ -86,7 +86,8 @@ class Discards(TestCase):
             until(lambda: self.counts() == {"handled": 20, "failed": 20}, what="the counts")
             service.close()
         self.assertEqual(sum(1 + int(line.partition(" (")[2].partition(" ")[0] or 0) for line in logs.output), 20)
-        self.assertEqual({self.errors.get(timeout=30).code for _ in range(20)}, {"failed"})
+        errors = [self.errors.get(timeout=30) for _ in range(20)]
+        self.assertEqual({(error.code, error.may_have_run) for error in errors}, {("no-route", True)})
         self.assertTrue(self.errors.empty())
 
     def test_the_sender_hears_of_a_web_server_that_fails(self):

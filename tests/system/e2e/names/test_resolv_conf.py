@@ -30,6 +30,11 @@ while True:
         record = bytes.fromhex(f"c00c 0001 0001 00000000 0004 c000020{servers.index(server) + 1}")
         server.sendto(header + question + record * count, client)
 """
+ASK = """
+#include <netdb.h>
+#include <stdio.h>
+int main(int count, char** words) { struct addrinfo* all; printf(getaddrinfo(words[1], 0, 0, &all) ? "missed" : "found"); }
+"""
 
 
 @unittest.skipIf(os.geteuid() != 0, "a network and an /etc of one's own need root")
@@ -119,18 +124,42 @@ class ResolvConf(TestCase):
 
     def test_without_a_fallback_musl_sees_only_the_router_also_after_dhcp(self) -> None:
         self.resolv.write_text(FIRST)
-        (self.etc / "alpine-release").touch()
         self.start()
-        self.assertIn("--fallback off", self.names("--apply"))
         self.names("--apply", "--fallback", "off")
-        self.assertNotIn("--fallback off", self.names("--apply"))
+        self.names("--apply")
         self.resolv.write_text(SECOND)
         self.await_server(2)
         self.assertIn(MARK + 3 * ROUTER + SECOND, self.resolv.read_text())
         self.names("--apply", "--fallback", "on")
+        self.assertIsNone(self.router.end())
         self.assertIn(MARK + ROUTER + SECOND, self.resolv.read_text())
         self.names("--undo")
         self.assert_files(SECOND)
+
+    def check_musl(self, *, sandboxed: bool) -> None:
+        if not shutil.which("musl-gcc"):
+            self.skipTest("missing: musl-tools")
+        ask = self.world.folder / "ask"
+        subprocess.run(["musl-gcc", "-static", "-o", ask, self.world.write("ask.c", ASK)], check=True)
+        self.resolv.write_text(FIRST)
+        self.start(sandboxed=sandboxed)
+        self.names("--apply")
+        if sandboxed:
+            self.world.process("watcher", *self.inside, BINARY, "names", self.file, "--watch").expected = (0, -15)
+        for end in "end", "kill":
+            until(lambda: 2 * ROUTER in self.resolv.read_text(), what="the file for a router that runs")
+            self.assertEqual(self.shell(f"for _ in $(seq 50); do {ask} ns.mesh.internal; done").count("found"), 50)
+            self.assertEqual(self.shell(f"{ask} www.example.com"), "found")
+            getattr(self.router, end)()
+            self.assertEqual(self.address_of("www.example.com"), "192.0.2.1")
+            until(lambda: self.shell(f"timeout 1 {ask} www.example.com") == "found", what="musl's fallback")
+            self.start(sandboxed=sandboxed)
+
+    def test_musl_finds_mesh_names_and_falls_back(self) -> None:
+        self.check_musl(sandboxed=False)
+
+    def test_musl_falls_back_by_the_watcher(self) -> None:
+        self.check_musl(sandboxed=True)
 
     def test_names_follow_an_edit_of_the_backup(self) -> None:
         self.resolv.write_text(FIRST)

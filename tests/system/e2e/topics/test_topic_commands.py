@@ -58,11 +58,8 @@ class TopicCommands(TestCase):
         self.await_exit(waiting)
         self.assertIn("temp/a: 21.5", waiting.text())
 
-    def test_a_wildcard_of_mqtt_is_a_literal_with_one_warning(self):
-        literal = self.start("subscribe 'temp/#' --count 1", "subscribed")
-        self.jetway("publish", "temp/#", "21.5")
-        self.await_exit(literal)
-        self.assertEqual(literal.text().count("`**`"), 1)
+    def test_a_wildcard_of_mqtt_is_refused(self):
+        self.assertIn("write `temp/**`", self.jetway("subscribe", "temp/#", code=2))
         self.assertIn("can't be a wildcard", self.jetway("subscribe", "#", code=2))
 
     def test_text_json_and_bytes_arrive_in_each_format(self):

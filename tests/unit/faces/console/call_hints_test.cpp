@@ -15,17 +15,29 @@ TEST_SUITE("console.call_hints") {
             {"name": "store", "machineId": "gpu-1", "health": "unhealthy", "reachable": true}]})");
     };
 
+    std::string hint_for(std::string_view destination,
+                         const envelope::Json& way = envelope::Json::object()) {
+        return misspelling_hint(services(), destination, way);
+    }
+
     TEST_CASE("a misspelt service or machine gets a similar one, and keeps the rest") {
-        CHECK(misspelling_hint(services(), "gpu-sever") == "did you mean `gpu-server`?");
-        CHECK(misspelling_hint(services(), "gpu-sever@**") == "did you mean `gpu-server@**`?");
-        CHECK(misspelling_hint(services(), "store@gpu3") == "did you mean `store@gpu-3`?");
-        CHECK(misspelling_hint(services(), "store@hub") == "did you mean `store@gpu-1`?");
+        CHECK(hint_for("gpu-sever") == "did you mean `gpu-server`?");
+        CHECK(hint_for("gpu-sever@**") == "did you mean `gpu-server@**`?");
+        CHECK(hint_for("store@gpu3") == "did you mean `store@gpu-3`?");
+    }
+
+    TEST_CASE("a machine or a service that may only be off gets no other one") {
+        CHECK(hint_for("store@hub").empty());
+        CHECK(hint_for("store@gpu-4").empty());
+        CHECK(hint_for("store@gpu-13").empty());
+        CHECK(hint_for("store@gpu3", {{"knowsMachine", true}}).empty());
+        CHECK(hint_for("stores", {{"knowsService", true}}).empty());
     }
 
     TEST_CASE("a right name, and one that is like no other, get no suggestion") {
         for (const char* destination : {"store", "store@*", "store@gpu-3", "archive", ""}) {
             CAPTURE(destination);
-            CHECK(misspelling_hint(services(), destination).empty());
+            CHECK(hint_for(destination).empty());
         }
     }
 
