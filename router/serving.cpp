@@ -299,11 +299,21 @@ void Router::on_probed(const services::InstanceKey& instance, ProbeOutcome outco
             return services_.probe_again(instance, now + std::chrono::milliseconds(200));
         }
         const ServiceEntry* service = table_.service(instance.first);
-        const services::KnownTerms known{
+        services::KnownTerms known{
             .latest = table_.promotions().latest_term(instance.first),
             .clock = options_.incarnation +
                      static_cast<std::uint64_t>((now - started_at_) / std::chrono::milliseconds(1)),
             .has_primary = service != nullptr && std::ranges::any_of(service->offers, &Offer::up)};
+        const services::Registration* own =
+            services_.registrations().find(instance.first, instance.second);
+        if (service != nullptr && own != nullptr &&
+            own->role == services::Registration::Role::standby) {
+            for (const Offer& offer : service->offers) {
+                if (offer.reach != nullptr && offer.reach->primary.after == 0) {
+                    known.unpromoted = std::max(known.unpromoted, offer.reach->primary.term);
+                }
+            }
+        }
         has_new_state_ |= services_.note_claim(instance, outcome, known, now);
     }
     services_.on_probed(instance, outcome, why, now);

@@ -18,8 +18,9 @@ bool PrimaryClaims::on_primary(const InstanceKey& server, const KnownTerms& know
         return false;
     }
     constexpr std::uint64_t last = envelope::PrimaryTerm::most - 1;
-    const std::uint64_t after = std::min(
-        last, std::max({one.claim.primary.after, one.claim.standby_term, one.standby_clock}));
+    const std::uint64_t after =
+        std::min(last, std::max({one.claim.primary.after, one.claim.standby_term, one.standby_clock,
+                                 known.unpromoted}));
     const std::uint64_t before =
         std::max({after, one.claim.primary.term, known.latest, known.clock});
     one = {.claim = {.primary = {.term = std::min(last, before) + 1, .after = after}}};

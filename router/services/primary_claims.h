@@ -16,6 +16,9 @@ struct KnownTerms {
     std::uint64_t latest = 0;  // the highest term
     std::uint64_t clock = 0;   // milliseconds since 1970
     bool has_primary = false;  // one that gets connections
+    // The highest term of the servers that nobody has seen as standbys. It is 0 unless the server's
+    // previous check has found a standby, so that its promotion is at most one interval old.
+    std::uint64_t unpromoted = 0;
 };
 
 class PrimaryClaims {

@@ -148,23 +148,26 @@ class Success(TestCase):
 
     def check(self, send):
         """`send` returns whether the sender has heard of a success, or None if it doesn't wait for that."""
-        for receiver, (to, reply_to, ways) in RECEIVERS.items():
-            for way in ways if "is_unknown" in ways else ("succeeds", *ways):
-                with self.subTest(receiver=receiver, way=way):
-                    cell, refusals = self.done / f"{receiver}-{way}", self.refusals()
-                    result = send(to, cell.name, reply_to)
-                    if result is None and way == "succeeds":
-                        until(cell.exists, 30, "the handler's success")
-                    elif result is None:
-                        until(lambda before=refusals: self.refusals() > before, 30, "a refusal")
-                    else:
-                        self.assertEqual(result, way == "succeeds")
-                    self.assertEqual(cell.exists(), way == "succeeds")
-                    if way == "succeeds":
-                        self.assertEqual(self.refusals(), refusals)
-                if way == "crashes" and "handler" in (to.partition("@")[0], reply_to):
-                    self.handler.wait()
-                    self.start_handler()
+        # The successes come first, because a failure can cause a second refusal later.
+        cells = [(receiver, "succeeds") for receiver, (_, _, ways) in RECEIVERS.items() if "is_unknown" not in ways]
+        cells += [(receiver, way) for receiver, (_, _, ways) in RECEIVERS.items() for way in ways]
+        for receiver, way in cells:
+            to, reply_to, _ = RECEIVERS[receiver]
+            with self.subTest(receiver=receiver, way=way):
+                cell, refusals = self.done / f"{receiver}-{way}", self.refusals()
+                result = send(to, cell.name, reply_to)
+                if result is None and way == "succeeds":
+                    until(cell.exists, 30, "the handler's success")
+                elif result is None:
+                    until(lambda before=refusals: self.refusals() > before, 30, "a refusal")
+                else:
+                    self.assertEqual(result, way == "succeeds")
+                self.assertEqual(cell.exists(), way == "succeeds")
+                if way == "succeeds":
+                    self.assertEqual(self.refusals(), 0)
+            if way == "crashes" and "handler" in (to.partition("@")[0], reply_to):
+                self.handler.wait()
+                self.start_handler()
 
     def run_sender(self, *command, machine="desk"):
         done = run_program([*map(str, command)], env={**os.environ, **self.environment(machine)}, capture_output=True,

@@ -12,8 +12,8 @@ namespace {
 struct Replicas {
     // `p` is a primary, `s` a standby, `d` is down, and the machine of `-` is gone.
     // Returns the servers that get connections.
-    std::string check(std::string_view roles, int seconds = 1) {
-        now += std::chrono::seconds(seconds);
+    std::string check(std::string_view roles, int pause = 1) {
+        now += std::chrono::seconds(pause);
         ServiceEntry service;
         service.name = "db";
         for (std::uint32_t i = 0; i < roles.size(); ++i) {
