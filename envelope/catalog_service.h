@@ -41,6 +41,9 @@ struct CatalogService {
     std::uint64_t policy_revision = 0;  // of `policy`, at most max_policy_revision
     PrimaryTerm primary{};
 
+    // The entry is no instance. It tells of the promotion of a server that is away.
+    bool is_testimony() const { return address.empty() && primary.term != 0; }
+
     friend bool operator==(const CatalogService&, const CatalogService&) = default;
 };
 

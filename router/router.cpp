@@ -664,6 +664,10 @@ void Router::refresh() {
     table_.update(gossip_, services_, &availability_, now_);
     stream_ends_.on_table_changed();
     has_new_state_ |= table_.promotions().take_changed();
+    for (const auto& [service, after] : table_.promotions().take_changed_testimonies()) {
+        services_.set_testimony(service, after);
+    }
+    announce_services();
     has_new_domains_ = has_new_domains_ || domains != table_.domains_version();
     forwarding_.on_table_changed(now_);
     for (const LinkId link : peering_.suspects()) {

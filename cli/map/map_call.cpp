@@ -172,6 +172,7 @@ void MapCall::give(MapTask next, const Transfer& admitted) {
         if (input_.file->get() < 0 || ::fstat(input_.file->get(), &found) != 0) {
             return on_closed({"unreadable", std::strerror(errno)});
         }
+        input_inode_ = inode_of(input_.file->get());
         // The worker needs only the extensions.
         const std::filesystem::path path(input.text);
         item.name = console::printable(path.stem().extension().string().substr(0, 8) +
@@ -282,9 +283,11 @@ void MapCall::on_content(base::ByteView bytes, bool is_last) {
         // A log never stops growing, so its last output is kept. The map then fails at its end.
         const bool is_kept_anyway =
             !caller_.options.is_strict && task->changes + 1 >= MapTask::changes_max;
+        const bool is_rewritten = input_.file && !io::is_missing(task->input.text) &&
+                                  inode_of(input_.file->get()) != input_inode_;
         if (const std::string stamp =
                 stamp_of(task->input, caller_.options, input_.file ? input_.file->get() : -1);
-            !is_kept_anyway && !stamp.empty() && stamp != stamp_) {
+            !is_kept_anyway && (is_rewritten || (!stamp.empty() && stamp != stamp_))) {
             return end(Ending::returned, {"changed", "the file changes while it is converted"},
                        Trouble::input_changed);
         }
@@ -330,7 +333,7 @@ void MapCall::store(base::ByteView bytes, bool is_last) {
         output_ = std::make_shared<OutputFile>(
             task->input.output,
             OutputFile::Options{stamp_, caller_.options.has_folder_outputs,
-                                !io::is_missing(task->input.output), input_.file});
+                                !io::is_missing(task->input.output), input_.file, input_inode_});
     }
     if (const base::Result<void> written = output_->write(bytes); !written) {
         return on_unwritable(written.error());

@@ -100,6 +100,7 @@ private:
     std::uint64_t download_paused_at_ = 0;
     base::Instant act_at_{};  // of the next try to resume, or the next sign of life
     std::string stamp_;
+    std::string input_inode_;
     SentFile input_;
     std::optional<MapMessage::Form> form_;  // of the result
     bool is_unfit_ = false;

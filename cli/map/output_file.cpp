@@ -4,9 +4,10 @@
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
+#include <algorithm>
 #include <array>
 #include <filesystem>
-#include <set>
+#include <vector>
 
 #include "cli/map/disk.h"
 #include "envelope/digest.h"
@@ -27,14 +28,6 @@ base::Result<void> disk_result(int returned) {
 std::string attribute_of(const std::string& path, const char* name) {
     std::array<char, 160> value{};
     return ::getxattr(path.c_str(), name, value.data(), value.size() - 1) > 0 ? value.data() : "";
-}
-
-// It changes with every write, whatever a program does to the file's times.
-std::string inode_of(int file) {
-    struct stat found {};
-    ::fstat(file, &found);
-    return std::to_string(found.st_ino) + "-" + std::to_string(found.st_ctim.tv_sec) + "-" +
-           std::to_string(found.st_ctim.tv_nsec);
 }
 
 // The inode, a blank, and a hash of the hashes of all blocks.
@@ -66,14 +59,25 @@ bool has_other_content(const MapInput& input) {
 
 }  // namespace
 
+std::string inode_of(int file) {
+    struct stat found {};
+    ::fstat(file, &found);
+    return std::to_string(found.st_ino) + "-" + std::to_string(found.st_ctim.tv_sec) + "-" +
+           std::to_string(found.st_ctim.tv_nsec);
+}
+
 std::string stamp_of(const MapInput& input, const MapOptions& options, int opened) {
     struct stat found {};
     if (options.has_files() && ::stat(input.text.c_str(), &found) != 0 &&
         (opened < 0 || ::fstat(opened, &found) != 0)) {
         return {};
     }
+    // The order counts only among the headers of one name.
+    std::vector<std::string> sorted = options.headers;
+    std::ranges::stable_sort(
+        sorted, {}, [](const std::string& one) { return one.substr(0, one.find('=') + 1); });
     std::string headers;
-    for (const std::string& header : std::set(options.headers.begin(), options.headers.end())) {
+    for (const std::string& header : sorted) {
         headers += header + '\0';
     }
     return std::to_string(found.st_size) + " " + std::to_string(found.st_mtim.tv_sec) + " " +
@@ -99,7 +103,8 @@ void OutputFile::set_stamp(int output) const {
     if (::fsetxattr(output, stamp_attribute, options_.stamp.data(), options_.stamp.size(), 0) ==
             0 &&
         options_.input) {
-        const std::string content = content_of(options_.input->get());
+        std::string content = content_of(options_.input->get());
+        content = inode_of(options_.input->get()) == options_.input_inode ? content : "- changed";
         ::fsetxattr(output, content_attribute, content.data(), content.size(), 0);
     }
 }

@@ -17,6 +17,8 @@ namespace jetway::cli {
 // The size and the modification time of a file, and a hash of the headers.
 // If its path is gone, the stamp is that of the `opened` descriptor, or else empty.
 std::string stamp_of(const MapInput& input, const MapOptions& options, int opened = -1);
+// It changes with every write, whatever a program does to the file's times.
+std::string inode_of(int file);
 bool has_stamp(const std::string& output);
 // True if the input's output was made from something else. Without a stamp, it must be newer than its input.
 bool is_outdated(const MapInput& input, const MapOptions& options);
@@ -28,6 +30,7 @@ public:
         bool is_folder = false;  // then write() takes its archive
         bool replaces = false;
         std::shared_ptr<io::Descriptor> input{};  // null for a line
+        std::string input_inode{};                // when the input was opened
     };
 
     OutputFile(std::string path, Options options)

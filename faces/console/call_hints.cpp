@@ -49,7 +49,8 @@ std::string misspelling_hint(const envelope::Json& services, std::string_view de
         if (meant) {
             *meant += destination.substr(address.service.size());
         }
-    } else if (!address.machine.empty() && !address.everywhere() && !flag_at(way, "knowsMachine")) {
+    } else if (!address.machine.empty() && !address.everywhere() &&
+               !machines.contains(std::string(address.machine)) && !flag_at(way, "knowsMachine")) {
         meant = base::near_miss(address.machine, {machines.begin(), machines.end()});
         meant = meant && !is_sibling(address.machine, *meant)
                     ? std::optional(envelope::make_address(address.service, *meant))

@@ -286,7 +286,7 @@ HaproxyConfig haproxy_config(const Routing& routing, const Site& site, const Ser
     text += frontend_start;
     text += syntax_rules_at_ingress();
     text += listeners(site);
-    if (routing.placements.empty()) {
+    if (routing.placements.empty() && routing.services.empty()) {
         text +=
             "    http-request return status 503 hdr Retry-After 1 hdr X-Error no-rules "
             "content-type "

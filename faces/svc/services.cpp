@@ -54,6 +54,14 @@ std::vector<ServiceView> services_of(const router::Router& router) {
             instance.weight = entry.service.weight;
             const auto* listed = router.services().configured(service.name);
             instance.has_listed_weight = listed != nullptr && listed->weight != 1;
+            if (const auto* own =
+                    ours ? router.services().registrations().find(service.name, entry.address)
+                         : nullptr) {
+                for (const std::string& one : own->service.capabilities) {
+                    instance.capabilities += (instance.capabilities.empty() ? "" : ",") + one;
+                }
+                instance.check = own->check.asks_role() ? own->check.text() : own->requested_check;
+            }
             if (view.selected != nullptr) {
                 instance.cost = view.selected->cost;
                 instance.hops = view.selected->hops;

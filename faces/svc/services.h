@@ -35,6 +35,9 @@ struct InstanceView {
     std::uint32_t cost = 0;  // of the route
     std::uint32_t hops = 0;
     bool has_listed_weight = false;  // this machine's file gives the service a weight other than 1
+    // Of a server of this machine, as `register` takes them.
+    std::string capabilities;
+    std::string check;
 
     std::string id() const { return instance_name(machine, number); }
 };

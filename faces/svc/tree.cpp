@@ -85,6 +85,10 @@ Text commands(const Location& at) {
                     text += " weight=" + std::to_string(instance.weight);
                 }
                 text += instance.version.empty() ? "" : " version=" + as_argument(instance.version);
+                text += instance.capabilities.empty()
+                            ? ""
+                            : " capabilities=" + as_argument(instance.capabilities);
+                text += instance.check.empty() ? "" : " check=" + as_argument(instance.check);
                 text += '\n';
             }
         }

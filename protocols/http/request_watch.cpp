@@ -45,7 +45,7 @@ base::Result<void> RequestWatch::feed(std::string_view bytes, std::string& passe
         (is_in_head ? head_ : passed) += piece.substr(0, used);
         bytes.remove_prefix(used);
         if (request_->failed() || (used == 0 && !request_->has_ended()) ||
-            head_.size() > watched_head_bytes_max) {
+            head_.size() > watched_head_bytes_max || head_.starts_with("PRI ")) {
             return base::Error{"bad-request",
                                "the request is no HTTP/1, or its head exceeds 32 KiB"};
         }

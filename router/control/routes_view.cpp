@@ -40,6 +40,9 @@ Rows service_rows(const envelope::Catalog* catalog) {
     std::map<std::string_view, Seen> services;
     if (catalog != nullptr) {
         for (const envelope::CatalogService& entry : catalog->services) {
+            if (entry.is_testimony() && entry.policy.empty()) {
+                continue;
+            }
             Seen& seen =
                 services.try_emplace(entry.service.name, Seen{entry.health, 0}).first->second;
             seen.is_only_policy = seen.is_only_policy && !entry.policy.empty() &&
@@ -151,7 +154,8 @@ Answer answer_services(const RouterState& router, const ControlRequest& /*reques
         machines.add_value(view.machine);
         const bool ours = view.machine == router.options.machine;
         for (const envelope::CatalogService& entry : view.catalog->services) {
-            if (services::is_worker_of_server(entry.service)) {
+            if (services::is_worker_of_server(entry.service) ||
+                (entry.is_testimony() && entry.policy.empty())) {
                 continue;
             }
             Rows capabilities;

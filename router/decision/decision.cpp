@@ -43,10 +43,10 @@ bool has_only_withdrawn(const ServiceEntry& service) {
                                [](const Offer& one) { return !one.up() || one.is_withdrawn; });
 }
 
-// An event is for every listener, whatever the split says.
-bool fits(const Destination& to, const services::Candidate& one) {
+bool fits(const Destination& to, const services::Candidate& one,
+          const envelope::EnvelopeView* call) {
     return to.wanted.can(one.capabilities) &&
-           (to.address.everywhere() ||
+           ((to.address.everywhere() && !is_request(call)) ||
             to.service->policy->split.admits(one.version, to.wanted.version));
 }
 
@@ -155,6 +155,13 @@ Decision Decider::at_first(const Destination& to, std::string_view text) const {
         if (to.service->reachable.empty()) {
             return refused(Refusal::no_instance, why_no_instance(to));
         }
+        if (is_request(envelope_) &&
+            std::ranges::none_of(to.service->offers, [this](const Offer& one) {
+                return one.up() && !one.is_withdrawn && one.takes == Takes::envelopes &&
+                       table_.machine_at(one.machine).reachable();
+            })) {
+            return refused(Refusal::no_instance, no_share);
+        }
         return {.outcome = Outcome::copied};
     }
     if (to.address.machine.empty()) {
@@ -250,7 +257,7 @@ const MachineEntry* Decider::by_policy(const Destination& to, bool not_here, Pic
     for (std::size_t i = 0; i < among.size(); ++i) {
         const ServiceEntry::Place& place = service.places[i];
         const MachineEntry& machine = table_.machine_at(place.machine);
-        among[i].usable = !is_left_out(machine, not_here) && fits(to, among[i]);
+        among[i].usable = !is_left_out(machine, not_here) && fits(to, among[i], envelope_);
         if (policy.counts_requests()) {
             // Only that machine's router knows how its requests are spread over its instances.
             constexpr std::uint64_t scale = 1'024;
@@ -308,7 +315,7 @@ TerminalId Decider::by_policy_here(const Destination& to, Pick& pick) const {
                             ? state.speeds.expected(service.here[i], load, now_)
                             : load;
         among[i].usable =
-            is_up(i) && fits(to, among[i]) && !policy.breaker.is_full(load) &&
+            is_up(i) && fits(to, among[i], envelope_) && !policy.breaker.is_full(load) &&
             (state.breakers_here.empty() || !state.breakers_here.blocks(service.here[i], now_));
         any_open = any_open || (among[i].usable && is_open(i));
     }

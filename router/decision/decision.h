@@ -12,6 +12,11 @@
 
 namespace jetway::router {
 
+// Of the calls to many, only a request is bound to the split. An event is for every listener.
+inline bool is_request(const envelope::EnvelopeView* call) {
+    return call != nullptr && call->timeout_at != 0;
+}
+
 struct Decision {
     enum class Outcome : std::uint8_t {
         delivered,  // to a service on this machine, by `terminal`

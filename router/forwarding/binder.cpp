@@ -233,7 +233,7 @@ Decision Binder::decide_at_first(const Destination& to, std::string_view text,
         Decider(of_.table(), of_.connections, of_.backpressure, envelope, now).at_first(to, text);
     if (decision.outcome == Decision::Outcome::refused && to.address.everywhere() &&
         decision.refusal != Refusal::bad_envelope &&
-        !listening_machines(to, of_.table(), of_.availability, now).empty()) {
+        !listening_machines(to, of_.table(), of_.availability, now, is_request(envelope)).empty()) {
         decision.outcome = Decision::Outcome::copied;
     }
     return decision;
@@ -273,7 +273,7 @@ void Binder::tell_whom_asked(const Transit& request, const Destination& to,
 // `service@*`: every machine that has the service gets a copy.
 void Binder::copy_to_all(Transit& transit, const Destination& to, base::Instant now) {
     const std::vector<std::string_view> machines =
-        listening_machines(to, of_.table(), of_.availability, now);
+        listening_machines(to, of_.table(), of_.availability, now, is_request(&transit.view));
     const std::vector<std::string_view> absent = absent_listeners(to, machines, of_.availability);
     const Connection* caller = of_.connections.find(transit.from);
     if (transit.view.timeout_at != 0) {

@@ -176,7 +176,11 @@ void Deliverer::copy_to_instances(Transit& transit, const Destination& to, const
     for (const TerminalId terminal :
          has_instance ? to.service->here : std::span<const TerminalId>()) {
         const Connection* instance = of_.connections.find(terminal);
-        if (instance == nullptr || !instance->terminal.up()) {
+        const auto is_withdrawn = [terminal](const Offer& one) {
+            return one.here == terminal && one.is_withdrawn;
+        };
+        if (instance == nullptr || !instance->terminal.up() ||
+            (is_request(&transit.view) && std::ranges::any_of(to.service->offers, is_withdrawn))) {
             continue;
         }
         of_.counters.originated += terminal == decision.terminal ? 0 : 1;

@@ -87,6 +87,9 @@ std::vector<envelope::CatalogService> LocalServices::catalog() const {
     for (const auto& [name, until] : awaited_) {
         names.insert(name);
     }
+    for (const auto& [name, after] : testimonies_) {
+        names.insert(name);
+    }
     std::vector<envelope::CatalogService> all;
     all.reserve(names.size());
     for (const std::string_view name : names) {
@@ -170,6 +173,11 @@ void LocalServices::append_entries(std::vector<envelope::CatalogService>& to,
                 }
             }
         }
+    }
+    if (const auto after = testimonies_.find(service); after != testimonies_.end()) {
+        to.push_back({.service = {.name = std::string(service), .capabilities = {}, .version = {}},
+                      .health = envelope::Health::detached,
+                      .primary = {after->second, after->second}});
     }
     const PolicySettings::Setting* setting = policies_.find(service);
     if (setting == nullptr) {

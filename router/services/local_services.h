@@ -96,6 +96,8 @@ public:
     // Call it before on_probed(), if the outcome tells the role. Returns true if decisions() has changed.
     bool note_claim(const InstanceKey& instance, ProbeOutcome outcome, const KnownTerms& known,
                     base::Instant now);
+    // The catalog says that the service's primaries up to this term are outdated. 0 ends that.
+    void set_testimony(const std::string& service, std::uint64_t after);
     // In place of on_probed(): the outcome doesn't count yet.
     void probe_again(const InstanceKey& instance, base::Instant when);
 
@@ -244,6 +246,7 @@ private:
     Attachments attachments_;
     Registrations registrations_;
     PrimaryClaims claims_;
+    std::map<std::string, std::uint64_t, std::less<>> testimonies_;
     PolicySettings policies_;
     Drains drains_;
     // The instances that a drain has detached, by client and name. `undrain` attaches them again.

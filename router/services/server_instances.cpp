@@ -274,6 +274,16 @@ bool LocalServices::note_claim(const InstanceKey& instance, ProbeOutcome outcome
     return has_changed;
 }
 
+void LocalServices::set_testimony(const std::string& service, std::uint64_t after) {
+    if (after == 0) {
+        testimonies_.erase(service);
+    } else if (!deployment_.access.may_offer(service, deployment_.machine) ||
+               std::exchange(testimonies_[service], after) == after) {
+        return;
+    }
+    entries_changed(service);
+}
+
 void LocalServices::probe_again(const InstanceKey& instance, base::Instant when) {
     if (const Registration* one = registrations_.find(instance.first, instance.second)) {
         instance_prober_.remove(instance);

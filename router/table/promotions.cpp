@@ -13,7 +13,7 @@ constexpr std::size_t promoted_services_max = 4'096;
 }  // namespace
 
 services::Decisions::Promotion Promotions::remember(const ServiceEntry& service,
-                                                    std::uint32_t own_machine) {
+                                                    const HopsOf& hops_of) {
     const auto found = latest_.find(service.name);
     const auto before = found != latest_.end() ? found->second : services::Decisions::Promotion{};
     services::Decisions::Promotion latest = before;
@@ -24,15 +24,21 @@ services::Decisions::Promotion Promotions::remember(const ServiceEntry& service,
         latest.after = latest.server = 0;
     }
     for (const Offer& offer : service.offers) {
+        if (offer.testified_after > latest.after && hops_of(offer.machine) != 0) {
+            latest.after = offer.testified_after;
+            latest.term = std::max(latest.term, latest.after);
+            latest.server = 0;
+        }
         if (offer.reach == nullptr) {
             continue;
         }
         latest.term = std::max(latest.term, offer.reach->primary.term);
-        if (offer.reach->primary.after > latest.after) {
-            latest.after = offer.reach->primary.after;
+        if (const std::uint64_t after = offer.reach->primary.after;
+            after > latest.after || (after != 0 && after == latest.after && latest.server == 0)) {
+            latest.after = after;
             latest.server = offer.reach->id;
         }
-        if (offer.machine != own_machine) {
+        if (hops_of(offer.machine) != 0) {
             latest.has_other_machine = true;
             awaited_.erase(service.name);
         }
@@ -48,8 +54,26 @@ services::Decisions::Promotion Promotions::remember(const ServiceEntry& service,
     return latest;
 }
 
+void Promotions::testify(const ServiceEntry& service, const services::Decisions::Promotion& latest,
+                         const HopsOf& hops_of) {
+    bool is_needed = false;
+    bool is_told = false;
+    std::uint64_t announced = 0;
+    for (const Offer& offer : service.offers) {
+        const int hops = hops_of(offer.machine);
+        const envelope::PrimaryTerm claim =
+            offer.reach != nullptr ? offer.reach->primary : envelope::PrimaryTerm{};
+        is_needed |= hops == 1 && claim.term != 0 && claim.term <= latest.after;
+        is_told |= hops >= 0 && claim.after >= latest.after;
+        announced = hops == 0 ? std::max(announced, offer.testified_after) : announced;
+    }
+    if (const std::uint64_t due = is_needed && !is_told ? latest.after : 0; due != announced) {
+        changed_testimonies_[service.name] = due;
+    }
+}
+
 // Several machines can list one server, so the offers count by its id.
-void Promotions::judge(ServiceEntry& service, std::uint32_t own_machine) {
+void Promotions::judge(ServiceEntry& service, const HopsOf& hops_of) {
     std::map<std::uint64_t, std::uint64_t> terms;
     for (Offer& offer : service.offers) {
         if (std::exchange(offer.standing, Standing::good) != Standing::good) {
@@ -63,7 +87,8 @@ void Promotions::judge(ServiceEntry& service, std::uint32_t own_machine) {
     if (terms.empty() && !latest_.contains(service.name)) {
         return;
     }
-    const services::Decisions::Promotion latest = remember(service, own_machine);
+    const services::Decisions::Promotion latest = remember(service, hops_of);
+    testify(service, latest, hops_of);
     std::set<std::uint64_t> rivals;
     for (Offer& offer : service.offers) {
         if (offer.reach == nullptr || !offer.up()) {

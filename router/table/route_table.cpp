@@ -39,8 +39,10 @@ Offer offer_of(const CatalogService& entry, std::uint32_t machine, std::string_v
             offer.reach = std::make_shared<const Offer::Reach>(
                 Offer::Reach{*address, services::instance_id(name, *address), entry.primary});
         }
-    } else if (entry.health == Health::detached && !entry.policy.empty()) {
-        offer.takes = Takes::nothing;  // the entry is there for its policy
+    } else if (entry.health == Health::detached &&
+               (!entry.policy.empty() || entry.is_testimony())) {
+        offer.takes = Takes::nothing;  // the entry is there for its policy, or for a promotion
+        offer.testified_after = entry.primary.after;
     }
     if (!entry.policy.empty() && entry.policy_revision > 0) {
         base::Result<services::Policy> policy = services::parse_policy(entry.policy);
@@ -514,7 +516,10 @@ std::string_view RouteTable::why_set_aside(std::string_view machine,
 }
 
 void RouteTable::compute(ServiceEntry& service) {
-    promotions_.judge(service, own_index);
+    promotions_.judge(service, [this](std::uint32_t index) {
+        const MachineEntry& at = machines_[index];
+        return at.self ? 0 : at.reachable() ? int{at.hops} : -1;
+    });
     service.nearest.clear();
     service.awaited.clear();
     service.here.clear();

@@ -109,6 +109,7 @@ struct Offer {
     bool is_withdrawn = false;       // the split gives its version no share
     Standing standing = Standing::good;    // any other makes `health` unhealthy
     std::shared_ptr<const Reach> reach{};  // null for all that have no address
+    std::uint64_t testified_after = 0;     // of an entry that only tells of a promotion
     std::uint64_t policy_revision = 0;
     std::shared_ptr<const services::Policy> policy{};  // null if the entry has none that we know
     std::uint32_t version = 0;                         // from version_number()

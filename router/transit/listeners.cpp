@@ -1,6 +1,7 @@
 #include "router/transit/listeners.h"
 
 #include <algorithm>
+#include <map>
 
 #include "envelope/address.h"
 
@@ -8,7 +9,7 @@ namespace jetway::router {
 
 std::vector<std::string_view> listening_machines(const Destination& to, const RouteTable& table,
                                                  const Availability& availability,
-                                                 base::Instant now) {
+                                                 base::Instant now, bool is_request) {
     std::vector<std::string_view> others =
         availability.returning().machines_of(to.address.service, now);
     std::vector<std::string_view> machines;
@@ -31,6 +32,18 @@ std::vector<std::string_view> listening_machines(const Destination& to, const Ro
         std::ranges::sort(others);
         others.erase(std::unique(others.begin(), others.end()), others.end());
         std::ranges::set_difference(others, known, std::back_inserter(machines));
+    }
+    if (is_request && to.service != nullptr &&
+        std::ranges::any_of(to.service->offers, &Offer::is_withdrawn)) {
+        std::map<std::string_view, bool> has_share;
+        for (const Offer& offer : to.service->offers) {
+            if (listens(offer)) {
+                has_share[table.machine_at(offer.machine).name] |= !offer.is_withdrawn;
+            }
+        }
+        std::erase_if(machines, [&](std::string_view name) {
+            return has_share.contains(name) && !has_share[name];
+        });
     }
     return machines;
 }
@@ -69,7 +82,8 @@ std::vector<std::string_view> once_for_each_answer(const Destination& to,
         const Offer* last = nullptr;  // the offers of one machine follow each other
         for (const Offer& offer : to.service->offers) {
             const MachineEntry& machine = table.machine_at(offer.machine);
-            if (offer.up() && offer.takes == Takes::envelopes && machine.reachable()) {
+            if (offer.up() && !offer.is_withdrawn && offer.takes == Takes::envelopes &&
+                machine.reachable()) {
                 if (last != nullptr && last->machine == offer.machine) {
                     machines.push_back(machine.name);
                 }

@@ -13,9 +13,10 @@ namespace jetway::router {
 // Those with an instance that is up come first, the nearest first. An instance that doesn't answer
 // PINGs, or that a restart has cut off, gets its copy later, or the sender gets an error.
 // The names are valid until the table or `returning` changes.
+// A request leaves out the machines that have only withdrawn versions.
 std::vector<std::string_view> listening_machines(const Destination& to, const RouteTable& table,
                                                  const Availability& availability,
-                                                 base::Instant now);
+                                                 base::Instant now, bool is_request);
 
 // The members with a listener that are not among those machines, because they have no route.
 std::vector<std::string_view> absent_listeners(const Destination& to,

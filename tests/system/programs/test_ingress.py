@@ -429,6 +429,14 @@ machines:
             connection.sendall(bytes([0x81, len(rules)]) + rules)
             return began, read()
 
+    def test_a_file_with_only_services_has_rules(self):
+        self.rules = {"version": "1", "services": ["adder"]}
+        self.start()
+        for path, status in ("/readyz", 200), ("/other", 404):
+            answer = self.ask(None, path=path)
+            self.assertEqual(answer[0], status, answer)
+        self.assertNotEqual(self.ask(None, path="/svc/adder")[1]["X-Error"], "no-rules")
+
     def test_a_control_plane_sends_the_rules(self):
         (host, (port,)), = free_addresses(1)
         source = ["--control-plane", f"ws://{host}:{port}"]

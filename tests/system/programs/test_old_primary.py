@@ -106,6 +106,23 @@ class OldPrimary(Servers):
         self.run_at("c", "redis-cli", "replicaof", "no", "one")
         self.await_health("main", b="unhealthy", c="up")
 
+    def test_a_router_that_has_missed_the_promotion_hears_of_it_while_the_new_primary_is_away(self):
+        self.start_redis("c")
+        self.start_redis("b", "--replicaof", "127.0.0.1", "9")
+        self.register_redis()
+        self.await_health("main", b="standby", c="up")
+        self.routers["c"].kill()
+        self.run_at("b", "redis-cli", "replicaof", "no", "one")
+        until(self.write_redis, 20, "a write at the new primary")
+        self.routers.pop("b").kill()
+        self.restart("c")
+
+        def is_set_aside():
+            rows = [row for row in self.routers["c"].ask("services")["services"] if row["name"] == "main"]
+            self.assertNotIn("up", [row["health"] for row in rows if row["machineId"] == "c"])
+            return "old primary" in str(rows)
+        until(is_set_aside, 30, "the old primary's reason at its own router")
+
     def test_two_primaries_of_unknown_age_get_no_connections(self):
         for machine in "bc":
             self.start_redis(machine)

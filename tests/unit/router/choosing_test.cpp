@@ -134,8 +134,9 @@ TEST_SUITE("router.choosing") {
         CHECK(row(other["candidates"], "machineId", "c")["reason"] == "another version");
         three.set("round-robin split=v2:100");
         CHECK(three.shares(10) == Shares{{"c", 10}});
+        three.set("round-robin split=v1:1,v2:9999");
         ask(three.mesh, "c", asking("drain", {{"service", "web"}}));
-        CHECK(three.shares(10) == Shares{{"a", 5}, {"b", 5}});  // the others take over
+        CHECK(three.shares(10) == Shares{{"a", 5}, {"b", 5}});  // those with a share take over
     }
 
     TEST_CASE("an instance that refuses connections is left out until one succeeds") {

@@ -37,6 +37,12 @@ class Outputs(GatedMesh):
         self.assertEqual(self.outputs(), {"a/deep/other": b"8\n"})
         self.fails(self.map("--folders", "--header", "q=8", "--update"), 0, "0 done, 0 failed, 1 had")
 
+    def test_the_order_counts_only_among_the_headers_of_one_name(self):
+        self.write({"a": b"one"})
+        self.worker("cat")
+        for headers, words in ("a=1 k=1 k=2", "1 done"), ("k=1 a=1 k=2", "0 done"), ("a=1 k=2 k=1", "1 done"):
+            self.fails(self.map(*(f"--header={one}" for one in headers.split())), 0, words)
+
     def test_the_content_decides_if_size_and_time_are_the_same(self):
         self.worker("cat")
         for content, words in (b"one", "1 done"), (b"one", "0 done"), (b"two", "1 done"):
@@ -211,6 +217,17 @@ class Outputs(GatedMesh):
         self.fails(self.at(*listing, "-", stdin="a \n", inside=["env", "-C", self.inputs]), 1, "ends with a space")
         self.fails(self.at(*listing, "-", stdin='"a"\n', inside=["env", "-C", self.inputs]), 1, "The quotes")
         self.fails(self.at(*listing, "/dev/zero"), 2, "it is no list")
+
+    def test_an_input_that_is_rewritten_with_its_size_and_time_runs_again(self):
+        self.write({"a": b"one"})
+        os.utime(self.inputs / "a", (1, 1))
+        self.gated_worker()
+        caller = self.begin_map()
+        until(self.runs)
+        files = self.write({"a": b"two"})
+        os.utime(self.inputs / "a", (1, 1))
+        self.passes.write(b"..")
+        self.assertEqual((caller.wait(30), self.outputs()), (0, files))
 
     def test_an_input_that_grows_runs_again(self):
         self.write({"a": b"half"})

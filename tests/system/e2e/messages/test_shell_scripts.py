@@ -44,13 +44,13 @@ class ShellScripts(TestCase):
                 $0 request work --stream --timeout 30s <$file >out; cmp $file out
             done
             $0 request work <zeros | cmp zeros; $0 request work --no-newline <short | cmp short""")
-        self.assertEqual(self.shell("$0 request work --raw a; $0 request work --raw b >>log; cat log"), "a\nb\n")
-        self.assertEqual(self.shell("for x in a b; do $0 request work --raw $x; done >log; cat log"), "a\nb\n")
+        self.assertEqual(self.shell("$0 request work --raw a; $0 request work --raw b >>log; cat log"), "ab")
+        self.assertEqual(self.shell("for x in a b; do $0 request work --raw $x; done >log; cat log"), "ab")
 
     def test_newline_separates_the_answers_of_a_loop(self):
         self.start("cat")
         loop = "for x in a b; do printf $x | $0 request work --raw {}; done >log; cat log"
-        self.assertEqual([self.shell(loop.format(option)) for option in ("", "--newline")], ["ab\n", "a\nb\n"])
+        self.assertEqual([self.shell(loop.format(option)) for option in ("", "--newline")], ["ab", "a\nb\n"])
 
     def test_reply_to_offers_only_addresses_that_it_takes(self):
         done = run_jetway("send", "work", "x", "--reply-to", "a b", socket=self.world.folder / "none")

@@ -63,6 +63,21 @@ class Versions(Pair):
     def test_in_a_pool(self):
         self.check_that_only_a_rule_reaches_v2("pool wait=1m split=v1:100")
 
+    def test_a_request_to_many_leaves_them_out_and_an_event_does_not(self):
+        heard = []
+        good = self.serve("price", "v1")
+        for machine in "hub", "app":
+            self.client(machine).serve("price", lambda call: heard.append(call.data) or "v2", version="v2")
+        self.jetway("split", "price", "v1=1", "v2=0")
+        self.mesh.await_settled()
+        for destination in "price@*", "price@**":
+            self.assertEqual(self.jetway("request", destination, "x").count("v"), 1)
+        self.jetway("send", "price@**", "event")
+        self.assertEqual(heard, ["event"] * 2)
+        good.close()
+        self.mesh.await_settled()
+        self.assertNotIn("v2", run_jetway("request", "price@**", "x", "--timeout", "1s", socket=self.hub.socket).stdout)
+
     def test_versions_with_a_share_stand_in_for_each_other(self):
         self.serve("price", "v2")
         self.jetway("split", "price", "v1=9999", "v2=1")
@@ -98,6 +113,15 @@ class Text(Pair):
         self.jetway("deregister", "db", "tcp://127.0.0.1:9")
         self.jetway("9p", "write", "/svc/route/ctl", commands)
         self.assertEqual([row["version"] for row in self.hub.ask("services")["services"]], [version])
+
+    def test_ctl_restores_a_check_and_capabilities(self):
+        address = "tcp://127.0.0.1:9"
+        self.jetway("register", "db", address, "--check", "redis interval=2s", "--capabilities", "ssd,eu")
+        commands = self.jetway("9p", "read", "/svc/route/ctl")
+        self.assertRegex(commands, 'capabilities=ssd,eu check="redis .*interval=2s')
+        self.jetway("deregister", "db", address)
+        self.jetway("9p", "write", "/svc/route/ctl", commands)
+        self.assertEqual(self.jetway("9p", "read", "/svc/route/ctl"), commands)
 
     def test_text_that_is_no_utf8_makes_no_answer_unreadable(self):
         self.assertIn("UTF-8", self.jetway("register", "db", "tcp://127.0.0.1:9", "--version", "b\udceata", code=1))

@@ -188,7 +188,7 @@ TEST_SUITE("console.commands") {
         CHECK(desk.wait(30s) ==
               "error: rollout of web: failed: 3 of 100 requests to v2 failed, so the old split is "
               "back\n\n");
-        CHECK(web.splits == std::vector<std::string>{"split=v1:9900,v2:100", "split="});
+        CHECK(web.splits == std::vector<std::string>{"split=v1:9900,v2:100", "split=v1:1,v2:0"});
     }
 
     TEST_CASE("rollout: needs an instance of the new version") {

@@ -88,7 +88,7 @@ TEST_SUITE("ingress.service_rules") {
         CHECK(weights_of(service_with(split, {"a v1 1 0", "b v1 9 0", "c v2 1 0", "d v3 1 0"})) ==
               "a=256 b=256 c=128 ");
         CHECK(weights_of(service_with(split, {"!a v1 1 0", "c v2 1 0", "d v3 1 0"})) == "c=1 ");
-        CHECK(weights_of(service_with(split, {"!a v1 1 0", "d v3 1 0"})) == "d=1 ");
+        CHECK(weights_of(service_with(split, {"!a v1 1 0", "d v3 1 0"})).empty());
     }
 
     TEST_CASE("other versions take over for a rule, but nobody does for a capability") {

@@ -61,7 +61,7 @@ TEST_SUITE("router.pool_policies") {
         complete(old, old.only());
         mesh.wait(milliseconds(100));
         complete(old, old.only());
-        set_farm_policy(mesh, "split=v2:100");
+        set_farm_policy(mesh, "split=v1:1,v2:9999");
         fresh.hang_up();
         submit(caller, 4);
         mesh.wait(seconds(2));

@@ -343,6 +343,8 @@ TEST_SUITE("router.stream_ends") {
             mesh.world.ask(1, asking("register", {{"service", "web"},
                                                   {"address", address},
                                                   {"check", "redis on_demotion=" + on_demotion}}));
+            mesh.world.ask(2,
+                           asking("drain", {{"service", "web"}}));  // it would be a second primary
             mesh.settle();
             const Talker& early = mesh.connect(0, "web");
             mesh.settle();
@@ -354,6 +356,12 @@ TEST_SUITE("router.stream_ends") {
             CHECK(late.outcome == "no-instance");
             CHECK(early.outcome == (on_demotion == "close" ? "shutdown" : ""));
             CHECK(mesh.servers.size() == 1);
+            mesh.world.set_probes([](sim::HostId host, const std::string&) {
+                return host == 1 ? services::ProbeOutcome::standby
+                                 : services::ProbeOutcome::primary;
+            });
+            mesh.world.ask(2, asking("undrain", {{"service", "web"}}));
+            mesh.settle();
             CHECK(mesh.connect(0, "web").end->use().machine == "m2");
         }
     }

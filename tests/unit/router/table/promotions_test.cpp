@@ -33,7 +33,7 @@ struct Replicas {
             offer.reach =
                 std::make_shared<const Offer::Reach>(Offer::Reach{{}, i + 1, claims.of(server)});
         }
-        promotions.judge(service, 0);
+        promotions.judge(service, [](std::uint32_t machine) { return machine == 0 ? 0 : 2; });
         std::string used;
         for (const Offer& offer : service.offers) {
             used += offer.up() ? std::to_string(offer.machine) : "";
