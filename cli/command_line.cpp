@@ -8,6 +8,7 @@
 #include <array>
 #include <cstdio>
 #include <memory>
+#include <sstream>
 #include <string>
 #include <vector>
 
@@ -71,8 +72,16 @@ void add_subcommands(CLI::App& app, Context& context, std::string_view group) {
     add_router_verbs(app, context, group);
 }
 
-// CLI11 would read `010` as an octal number.
-void read_numbers_as_decimal(CLI::App& app) {
+// CLI11 would take `[a,b]` for a list, and `++` for the end of a subcommand. So these pass it with a NUL
+// at their end, which no argument can have.
+void mask_arguments(std::vector<std::string>& arguments) {
+    for (std::string& word : arguments) {
+        word.append(word == "++" || word.ends_with(']') ? 1 : 0, '\0');
+    }
+}
+
+// It removes that mask. CLI11 would also read `010` as an octal number.
+void take_values_as_typed(CLI::App& app) {
     for (CLI::Option* option : app.get_options()) {
         const std::string name = option->get_type_name();
         const std::string type = name.substr(0, name.find(':'));
@@ -83,9 +92,10 @@ void read_numbers_as_decimal(CLI::App& app) {
                     0, is_number ? std::min(text.find_first_not_of('0'), text.size() - 1) : 0);
             });
         }
+        option->transform([](const std::string& text) { return text.substr(0, text.find('\0')); });
     }
     for (CLI::App* verb : app.get_subcommands([](CLI::App*) { return true; })) {
-        read_numbers_as_decimal(*verb);
+        take_values_as_typed(*verb);
     }
 }
 
@@ -115,7 +125,7 @@ int run_command_line(int argc, char** argv, const char* commit) {
         add_subcommands(app, context, group);
     }
     add_write_manual(app, context.exit_code);
-    read_numbers_as_decimal(app);
+    take_values_as_typed(app);
 
     base::Result<std::vector<std::string>> ordered = with_subcommand_first(app, arguments);
     if (!ordered) {
@@ -123,17 +133,21 @@ int run_command_line(int argc, char** argv, const char* commit) {
         return exit_usage;
     }
     arguments = std::move(*ordered);
-    // CLI11 would take a word such as `[a,b]` for a list.
     if (const auto mark = std::ranges::find(arguments, "--");
         mark != arguments.end() && arguments.front() == "agent") {
         context.command.assign(mark + 1, arguments.end());
         arguments.erase(mark, arguments.end());
     }
+    mask_arguments(arguments);
     std::reverse(arguments.begin(), arguments.end());  // CLI11 takes them from last to first
     try {
         app.parse(std::move(arguments));
     } catch (const CLI::ParseError& error) {
-        return app.exit(error) == 0 ? exit_yes : exit_usage;
+        std::ostringstream help;
+        std::ostringstream complaint;
+        context.exit_code = app.exit(error, help, complaint) == 0 ? exit_yes : exit_usage;
+        print(help.str());
+        print_error(printable_lines(complaint.str()));
     }
     if (context.exit_code == exit_yes && has_lost_output()) {
         complain("can't write to stdout: is the disk full?");

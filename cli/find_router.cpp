@@ -3,9 +3,9 @@
 #include <jetway/detail/endpoint.h>
 #include <unistd.h>
 
-#include <cstdlib>
-
 #include "base/plain_text.h"
+#include "base/words.h"
+#include "cli/input.h"
 #include "cli/membership/machine_setup.h"
 #include "cli/output.h"
 #include "runtime/client/endpoint.h"
@@ -17,19 +17,6 @@ namespace jetway::cli {
 namespace {
 
 constexpr std::size_t longest_token = 1024;
-
-std::string environment(const char* name) {
-    const char* value = std::getenv(name);
-    return value == nullptr ? std::string() : std::string(value);
-}
-
-std::string list(const std::vector<std::string>& names) {
-    std::string text;
-    for (const std::string& name : names) {
-        text += (text.empty() ? "" : ", ") + name;
-    }
-    return text;
-}
 
 // `where` begins with the address.
 std::string no_router_at(const std::string& where) {
@@ -93,7 +80,7 @@ base::Result<transport::Target> choose_router(const std::string& socket_option,
     return base::Error{"no-router",
                        "there are several routers here. Choose one with --socket or "
                        "JETWAY_SOCKET: " +
-                           list(environment.sockets)};
+                           base::joined(environment.sockets)};
 }
 
 std::optional<RouterAccess> find_router(const RouterOptions& options, int& exit_code) {
@@ -175,6 +162,15 @@ int fail_to_connect(const transport::Target& router, const RouterOptions& option
                  " answers, although the socket is open: its router is paused, overloaded, or "
                  "can't start. With the package, `systemctl status jetway` shows its state");
         return exit_no_router;
+    }
+    if (detail::is_replaced_mount(router.text())) {
+        complain("no router at " + router.text() + ": " + detail::replaced_mount);
+        return exit_no_router;
+    }
+    if (error.code == "EMFILE" || error.code == "ENFILE") {
+        complain("can't connect to " + router.text() +
+                 ": too many files are open: see `ulimit -n`");
+        return exit_negative;
     }
     const bool plain = error.code == "ENOENT" || error.code == "ECONNREFUSED";
     const std::string& detail = error.detail.empty() ? error.code : error.detail;

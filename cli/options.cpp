@@ -4,6 +4,7 @@
 
 #include "base/spelling.h"
 #include "base/units.h"
+#include "cli/input.h"
 #include "cli/output.h"
 #include "envelope/address.h"
 #include "envelope/packer.h"
@@ -121,11 +122,8 @@ std::vector<std::string> with_trace_context(std::vector<std::string> headers,
 }
 
 std::vector<std::string> with_trace_context(std::vector<std::string> headers) {
-    const auto variable = [](const char* name) {
-        const char* value = std::getenv(name);
-        return value != nullptr ? value : "";
-    };
-    return with_trace_context(std::move(headers), variable("TRACEPARENT"), variable("TRACESTATE"));
+    return with_trace_context(std::move(headers), environment("TRACEPARENT"),
+                              environment("TRACESTATE"));
 }
 
 CLI::Validator destination_check() {

@@ -3,9 +3,9 @@
 #include <unistd.h>
 
 #include <cstdio>
-#include <cstdlib>
 #include <map>
 
+#include "cli/input.h"
 #include "cli/queued_output.h"
 #include "faces/console/text.h"
 #include "protocols/enrollment/token.h"
@@ -58,19 +58,45 @@ ExitCode exit_code_of(std::string_view error_code) {
 }
 
 Context make_context() {
-    const auto variable = [](const char* name) {
-        const char* value = std::getenv(name);
-        return std::string_view(value == nullptr ? "" : value);
-    };
     Context context;
     context.to_terminal = ::isatty(STDOUT_FILENO) == 1;
     context.colour =
-        context.to_terminal && variable("NO_COLOR").empty() && variable("TERM") != "dumb";
+        context.to_terminal && environment("NO_COLOR").empty() && environment("TERM") != "dumb";
     return context;
 }
 
 void print(std::string_view text) {
     QueuedOutput::write(stdout, text);
+}
+
+std::string printable_lines(std::string_view text) {
+    std::string result;
+    for (std::size_t end = 0; (end = text.find_first_of("\n\t")) != std::string_view::npos;
+         text.remove_prefix(end + 1)) {
+        result += console::printable(text.substr(0, end)) + text[end];
+    }
+    return result + console::printable(text);
+}
+
+DataFilter data_filter() {
+    if (::isatty(STDOUT_FILENO) == 0) {
+        return [](std::string_view piece) { return std::string(piece); };
+    }
+    return [held = std::string()](std::string_view piece) mutable {
+        held += piece;
+        // The last character may be incomplete.
+        std::size_t whole = held.size();
+        for (std::size_t back = 1; back <= 3 && back <= held.size() && !piece.empty(); ++back) {
+            const std::string_view last = std::string_view(held).substr(held.size() - back);
+            if (static_cast<unsigned char>(last[0]) >= 0xc0 &&
+                base::first_code_point(last).size == 0) {
+                whole = held.size() - back;
+            }
+        }
+        std::string shown = printable_lines(std::string_view(held).substr(0, whole));
+        held.erase(0, whole);
+        return shown;
+    };
 }
 
 void complain(std::string_view line) {
@@ -100,12 +126,7 @@ std::string indented_lines(std::string_view text, std::string_view indent) {
         std::string_view line = text.substr(0, text.find_first_of("\r\n"));
         text.remove_prefix(line.size());
         text.remove_prefix(text.starts_with("\r\n") ? 2 : std::min<std::size_t>(text.size(), 1));
-        lines += line.empty() ? "" : indent;
-        for (std::size_t tab = 0; (tab = line.find('\t')) != std::string_view::npos;
-             line.remove_prefix(tab + 1)) {
-            lines.append(console::printable(line.substr(0, tab))).append("\t");
-        }
-        lines.append(console::printable(line)).append("\n");
+        lines.append(line.empty() ? "" : indent).append(printable_lines(line)).append("\n");
     }
     return lines;
 }

@@ -2,6 +2,7 @@
 // to stderr, one line each.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -37,6 +38,11 @@ struct Context {
 Context make_context();
 
 void print(std::string_view text);
+// Replaces control characters, but keeps line breaks and tabs.
+std::string printable_lines(std::string_view text);
+// Makes a service's data fit for stdout, piece by piece. Only a terminal gets it changed. An empty piece ends it.
+using DataFilter = std::function<std::string(std::string_view)>;
+DataFilter data_filter();
 
 // Prints "jetway: <line>" to stderr, without control characters.
 void complain(std::string_view line);

@@ -1,12 +1,13 @@
 #include "cli/queued_output.h"
 
-#include <poll.h>
+#include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
-#include <cerrno>
 #include <string>
 
 #include "base/ensure.h"
+#include "runtime/io/files/plain_calls.h"
 
 namespace jetway::cli {
 
@@ -29,17 +30,9 @@ void QueuedOutput::write(std::FILE* to, std::string_view text) {
         return;
     }
     std::fflush(to);
-    while (!text.empty()) {
-        pollfd output{.fd = ::fileno(to), .events = POLLOUT, .revents = 0};
-        if (const ssize_t count = ::write(output.fd, text.data(), text.size()); count >= 0) {
-            text.remove_prefix(static_cast<std::size_t>(count));
-        } else if (errno == EAGAIN) {  // another program may have made the pipe non-blocking
-            ::poll(&output, 1, -1);
-        } else if (errno != EINTR) {
-            std::fwrite(text.data(), 1, text.size(), to);  // fails too, and so sets ferror()
-            std::fflush(to);
-            return;
-        }
+    if (!io::write_all(::fileno(to), text)) {
+        std::fwrite(text.data(), 1, text.size(), to);  // fails too, and so sets ferror()
+        std::fflush(to);
     }
 }
 
@@ -49,6 +42,22 @@ void QueuedOutput::queue(io::Output& to, std::string_view text) {
     } else if (unreported_ > 0 && err_.write("jetway: " + std::to_string(unreported_) +
                                              " lines were dropped because nobody read them\n")) {
         unreported_ = 0;
+    }
+}
+
+ReaderWatch::ReaderWatch(io::Loop& loop, std::function<void()> on_gone) {
+    if (struct stat about{}; ::fstat(STDOUT_FILENO, &about) == 0 && S_ISFIFO(about.st_mode) &&
+                             (::fcntl(STDOUT_FILENO, F_GETFL) & O_ACCMODE) == O_WRONLY) {
+        auto watched =
+            io::Readable::watch(loop, STDOUT_FILENO, [this, on_gone = std::move(on_gone)] {
+                is_gone_ = true;
+                pipe_->stop();
+                on_gone();
+            });
+        if (watched) {
+            pipe_ = std::move(*watched);
+            pipe_->start();
+        }
     }
 }
 

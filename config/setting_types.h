@@ -14,6 +14,7 @@
 #include "base/listen_address.h"
 #include "base/spelling.h"
 #include "base/units.h"
+#include "base/words.h"
 #include "config/machine.h"
 #include "config/settings.h"
 #include "config/trusted_networks.h"
@@ -98,13 +99,7 @@ struct Text {
     }
 };
 
-inline std::string joined(const std::vector<std::string>& names) {
-    std::string text;
-    for (const std::string& name : names) {
-        text += (text.empty() ? "" : ", ") + name;
-    }
-    return text;
-}
+using base::joined;
 
 struct Machines {
     static std::string values() { return "list of machines"; }

@@ -14,6 +14,7 @@
 #include <utility>
 
 #include "base/text_decoder.h"
+#include "config/yaml_survey.h"
 #include "config/yaml_text.h"
 
 namespace jetway::config {
@@ -85,7 +86,7 @@ char mask_question_marks(std::string& text) {
 class TreeBuilder : public YAML::EventHandler {
 public:
     TreeBuilder(Problems& problems, char question_mark, MergedKeys merged_keys,
-                bool has_masked_pairs = false)
+                bool has_masked_pairs)
         : problems_(problems),
           question_mark_(question_mark),
           has_masked_pairs_(has_masked_pairs),
@@ -319,31 +320,6 @@ private:
     int documents_ = 0;
 };
 
-// yaml-cpp scans up to the closing bracket before it reports an opening one, and keeps hundreds of
-// bytes for each. So if many are open, this tries the text up to there: they may be in quotes.
-void refuse_deep_brackets(const std::string& text) {
-    constexpr std::size_t open_max = 1'024;
-    std::size_t open = 0;
-    const auto end = std::ranges::find_if(text, [&open](char c) {
-        open += c == '[' || c == '{' ? 1U : 0U;
-        open -= open > 0 && (c == ']' || c == '}') ? 1U : 0U;
-        return open > open_max;
-    });
-    if (end == text.end()) {
-        return;
-    }
-    std::istringstream stream(std::string(text.begin(), end));
-    Problems ignored;
-    TreeBuilder builder(ignored, '?', MergedKeys::in_place);
-    try {
-        YAML::Parser(stream).HandleNextDocument(builder);
-    } catch (const YAML::ParserException& error) {
-        if (error.msg == too_deep()) {
-            throw;
-        }
-    }
-}
-
 // YAML forbids control characters, and yaml-cpp ends the text at one of them.
 bool has_control_characters(std::string_view text, Problems& problems) {
     Place place;
@@ -385,7 +361,7 @@ std::optional<YamlNode> parse_yaml(std::string_view text, Problems& problems,
         problems.add({}, "the file is larger than " + std::to_string(max_yaml_bytes) + " bytes");
         return std::nullopt;
     }
-    if (base::is_utf16(text)) {
+    if (base::has_utf16_mark(text)) {
         problems.add({}, std::string("the file is UTF-16: ") + base::utf16_remedy);
         return std::nullopt;
     }
@@ -393,12 +369,15 @@ std::optional<YamlNode> parse_yaml(std::string_view text, Problems& problems,
     if (has_control_characters(source, problems)) {
         return std::nullopt;
     }
+    if (const std::optional<Problem> problem = survey(source)) {
+        problems.add({problem->line, problem->column}, problem->text);
+        return std::nullopt;
+    }
     // yaml-cpp overlooks a quote that is never closed if the text ends with a line break.
     source.resize(source.find_last_not_of(" \t\n") + 1);
     const bool has_masked_pairs = pairs == SurrogatePairs::allowed && mask_surrogate_pairs(source);
     const char question_mark = mask_question_marks(source);
     try {
-        refuse_deep_brackets(source);
         std::istringstream stream(source);
         YAML::Parser parser(stream);
         TreeBuilder builder(problems, question_mark, merged_keys, has_masked_pairs);

@@ -96,11 +96,16 @@ std::string quoting_hint(std::string_view line, int column) {
 constexpr std::string_view pair_mask = "\xfe\xfe";
 constexpr std::size_t pair_bytes = 12;
 
-char32_t escaped_unit(std::string_view text, std::size_t at) {
+char16_t escaped_unit(std::string_view text, std::size_t at) {
     const std::string_view digits = text.substr(at, 4);
     std::uint16_t unit = 0;
     std::from_chars(digits.data(), digits.data() + digits.size(), unit, 16);
     return unit;
+}
+
+bool append_pair(std::string& text, std::string_view pair, std::size_t low_at) {
+    return base::append_utf16(text,
+                              std::u16string{escaped_unit(pair, 2), escaped_unit(pair, low_at)});
 }
 
 }  // namespace
@@ -113,7 +118,7 @@ bool mask_surrogate_pairs(std::string& text) {
     for (std::size_t at = text.find('\\'); at != std::string::npos; at = text.find('\\', at + 2)) {
         const std::string_view pair = std::string_view(text).substr(at, pair_bytes);
         if (pair.size() == pair_bytes && pair[1] == 'u' && pair.substr(6, 2) == "\\u" &&
-            base::append_surrogate_pair(found, escaped_unit(pair, 2), escaped_unit(pair, 8))) {
+            escaped_unit(pair, 2) >> 10U == 0xd800U >> 10U && append_pair(found, pair, 8)) {
             std::ranges::copy(pair_mask, &text[at]);
             text[at + 7] = '/';
         }
@@ -128,7 +133,7 @@ std::string unmask_surrogate_pairs(std::string_view scalar) {
         const std::string_view pair = scalar.substr(at, pair_bytes);
         const bool is_escape = pair[6] == '/';
         if (is_escape) {
-            base::append_surrogate_pair(text, escaped_unit(pair, 2), escaped_unit(pair, 7));
+            append_pair(text, pair, 7);
         } else {
             text.append("\\u").append(pair.substr(2, 4)).append("\\u").append(pair.substr(8));
         }

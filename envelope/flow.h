@@ -153,8 +153,8 @@ struct Receipt {
     std::vector<Fate> fates{};
     // While nothing is received: the router has forgotten no flow that was in use so lately.
     std::optional<std::uint64_t> memory_ms{};
-    std::uint64_t hops = 0;  // that the released messages of a bounce had left
-    Lag lag = Lag::none;     // of the worst instance at which messages of the flow wait
+    std::uint64_t hops = 0;       // that the released messages of a bounce had left
+    Lag lag = Lag::none;          // of the worst instance at which messages of the flow wait
     Lag machine_lag = Lag::none;  // of the machine's best instance
 };
 

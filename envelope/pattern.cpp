@@ -1,5 +1,7 @@
 #include "envelope/pattern.h"
 
+#include <fnmatch.h>
+
 #include <algorithm>
 
 namespace jetway::envelope {
@@ -19,28 +21,17 @@ bool valid_address_pattern(std::string_view pattern) {
                                               valid_name_pattern(pattern.substr(at + 1));
 }
 
-// If the text after a `*` doesn't match, the `*` takes one more character. It is enough to try this
-// with the last `*`, since it can take the same characters as an earlier one.
 bool matches(std::string_view pattern, std::string_view text) {
-    std::size_t p = 0;
-    std::size_t t = 0;
-    std::size_t star = std::string_view::npos;
-    std::size_t taken_to = 0;  // the end of the text that this `*` has taken
-    while (t < text.size()) {
-        if (p < pattern.size() && pattern[p] == '*') {
-            star = p++;
-            taken_to = t;
-        } else if (p < pattern.size() && pattern[p] == text[t]) {
-            ++p;
-            ++t;
-        } else if (star != std::string_view::npos) {
-            p = star + 1;
-            t = ++taken_to;
-        } else {
-            return false;
-        }
+    if (pattern.find('*') == std::string_view::npos || pattern == "*") {
+        return pattern == text || pattern == "*";
     }
-    return pattern.find_first_not_of('*', p) == std::string_view::npos;
+    std::string glob;  // only `*` is special
+    for (const char c : pattern) {
+        glob.append(c == '?' || c == '[' || c == '\\' ? 1 : 0, '\\').push_back(c);
+    }
+    return pattern.find('\0') == std::string_view::npos &&
+           text.find('\0') == std::string_view::npos &&
+           ::fnmatch(glob.c_str(), std::string(text).c_str(), 0) == 0;
 }
 
 bool matches_address(std::string_view pattern, const Address& address) {

@@ -4,13 +4,13 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
-#include <iostream>
 
 #include "cli/apply/delivery.h"
 #include "cli/apply/preview.h"
 #include "cli/apply/versions.h"
 #include "cli/deployment_file.h"
 #include "cli/find_router.h"
+#include "cli/input.h"
 #include "cli/membership/machine_setup.h"
 #include "cli/membership/token_warnings.h"
 #include "cli/verbs.h"
@@ -221,8 +221,8 @@ bool is_confirmed(const ApplyOptions& options, const Preview& preview) {
         return false;
     }
     print("Apply this? [y/N] ");
-    std::string answer;
-    std::getline(std::cin, answer);
+    const base::Result<std::string> typed = read_block(STDIN_FILENO);  // a terminal gives one line
+    const std::string answer = typed ? typed->substr(0, typed->find('\n')) : "";
     return answer == "y" || answer == "Y" || answer == "yes";
 }
 

@@ -13,6 +13,7 @@
 #include "cli/output.h"
 #include "cli/verbs.h"
 #include "envelope/address.h"
+#include "faces/console/text.h"
 
 namespace jetway::cli {
 
@@ -206,7 +207,7 @@ int run_bench(BenchOptions options) {
     if (!report) {
         return fail("bench", report.error());
     }
-    print(options.json ? envelope::write_json(report->json()) + "\n" : report->text());
+    print(options.json ? console::json_line(report->json()) + "\n" : report->text());
     if (report->any_lost()) {
         return exit_timeout;
     }

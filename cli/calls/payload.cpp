@@ -3,12 +3,11 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
-#include <array>
-#include <cerrno>
-#include <cstring>
 #include <nlohmann/json.hpp>
 
 #include "base/text_decoder.h"
+#include "cli/input.h"
+#include "cli/output.h"
 #include "envelope/cursor.h"
 #include "envelope/json.h"
 #include "envelope/packer.h"
@@ -16,33 +15,6 @@
 #include "runtime/io/files/file.h"
 
 namespace jetway::cli {
-
-namespace {
-
-constexpr std::size_t max_payload = std::size_t{64} << 20U;  // more than any router takes
-
-base::Result<std::string> read_stdin() {
-    std::string content;
-    std::array<char, 65'536> buffer{};
-    while (true) {
-        const ssize_t size = ::read(STDIN_FILENO, buffer.data(), buffer.size());
-        if (size == 0) {
-            return content;
-        }
-        if (size < 0) {
-            if (errno == EINTR) {
-                continue;
-            }
-            return base::Error{"usage", std::string("cannot read stdin: ") + std::strerror(errno)};
-        }
-        content.append(buffer.data(), static_cast<std::size_t>(size));
-        if (content.size() > max_payload) {
-            return base::Error{"too-large", "more than 64 MiB came from stdin"};
-        }
-    }
-}
-
-}  // namespace
 
 void add_payload(CLI::App& app, PayloadOptions& options) {
     CLI::Option* data = app.add_option_function<std::string>(
@@ -61,7 +33,7 @@ void add_payload(CLI::App& app, PayloadOptions& options) {
 
 base::Result<base::Bytes> read_payload(const PayloadOptions& options) {
     if (!options.file.empty()) {
-        const base::Result<std::string> content = io::read_file(options.file, max_payload);
+        const base::Result<std::string> content = io::read_file(options.file, input_bytes_max);
         return content ? pack_payload(*content, options.json, options.raw) : content.error();
     }
     if (options.has_data && options.data != "-") {
@@ -96,10 +68,6 @@ base::Result<base::Bytes> pack_payload(const std::string& content, bool json, bo
         envelope::append_json(packed, *value);
         return packed;
     }
-    if (base::is_utf16(content)) {
-        return base::Error{"usage", std::string("the data is UTF-16: ") + base::utf16_remedy +
-                                        ", or send it as bytes, with --raw"};
-    }
     if (!console::is_utf8(content)) {
         return base::Error{"usage", "the data is not UTF-8 text: send it as bytes, with --raw"};
     }
@@ -125,21 +93,6 @@ Form form_of(base::ByteView raw, std::string_view& content) {
         return Form::bytes;
     }
     return Form::other;
-}
-
-// Replaces control characters, but keeps line breaks and tabs.
-std::string printable_lines(std::string_view text) {
-    std::string result;
-    while (!text.empty()) {
-        const std::size_t end = text.find_first_of("\n\t");
-        result += console::printable(text.substr(0, end));
-        if (end == std::string_view::npos) {
-            break;
-        }
-        result += text[end];
-        text.remove_prefix(end + 1);
-    }
-    return result;
 }
 
 std::string json_line(base::ByteView raw) {
@@ -175,7 +128,7 @@ std::string show_data(base::ByteView raw, bool to_terminal, bool is_exact) {
     std::string_view content;
     const Form form = form_of(raw, content);
     if (form == Form::other) {
-        return json_line(raw) + "\n";
+        return console::printable_json(json_line(raw)) + "\n";
     }
     std::string text = to_terminal ? printable_lines(content) : std::string(content);
     const bool ends_line = !text.empty() && text.back() == '\n';

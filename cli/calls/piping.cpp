@@ -47,7 +47,7 @@ private:
 }  // namespace
 
 void Piping::start(std::unique_ptr<io::Stream> peer) {
-    auto standard = io::StandardStream::open(runtime_.loop());
+    auto standard = io::StandardStream::open(runtime_.loop(), options_.filter);
     if (!standard) {
         broken_ = standard.error();
         peer->close();

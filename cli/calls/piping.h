@@ -16,9 +16,11 @@ public:
     struct Options {
         bool shows_progress = false;
         bool ends_with_peer = false;  // the rest of the input is dropped then
+        io::StandardStream::Filter filter{};
     };
 
-    Piping(client::Runtime& runtime, Options options) : runtime_(runtime), options_(options) {}
+    Piping(client::Runtime& runtime, Options options)
+        : runtime_(runtime), options_(std::move(options)) {}
     Piping(const Piping&) = delete;
     Piping& operator=(const Piping&) = delete;
 

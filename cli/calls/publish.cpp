@@ -1,18 +1,12 @@
 // `jetway publish`: publishes a value, the lines of stdin, or the data that a service receives.
-#include <fcntl.h>
-#include <unistd.h>
 
 #include <CLI/CLI.hpp>
-#include <array>
-#include <cerrno>
-#include <cstring>
 
-#include "base/text_decoder.h"
 #include "cli/calls/payload.h"
 #include "cli/calls/service.h"
+#include "cli/input.h"
 #include "cli/queued_output.h"
 #include "cli/verbs.h"
-#include "runtime/io/loop/readable.h"
 
 namespace jetway::cli {
 
@@ -60,73 +54,42 @@ public:
     }
 
     int read_lines() {
-        bool is_readable = false;
-        const int flags = ::fcntl(STDIN_FILENO, F_GETFL);
-        // A file can't be watched, and is always readable.
-        const auto input =
-            io::Readable::watch(runtime_.loop(), STDIN_FILENO, [&] { is_readable = true; });
-        ::fcntl(STDIN_FILENO, F_SETFL, flags);  // other processes share them
-        while (await_room(base::never) && !is_stopping_) {
-            if (input) {
-                is_readable = false;
-                (*input)->start();
-                runtime_.wait_until([&] { return is_readable || is_stopping_; }, base::never);
-                (*input)->stop();
+        LineInput input(&runtime_.loop(), {.is_raw = options_.payload.raw});
+        while (await_room(base::never) && !is_stopping_ && !input.has_ended()) {
+            std::optional<LineInput::Line> line;
+            runtime_.wait_until(
+                [&] { return line || is_stopping_ || (line = input.next()) || input.has_ended(); },
+                base::never);
+            for (std::size_t batch = 0; line && !is_stopping_;) {
+                publish_line(line->text);
+                batch += line->text.size() + 1;
+                line = batch < batch_bytes ? input.next() : std::nullopt;
             }
-            if (!is_stopping_) {
-                read_some();
-                confirm();
-            }
+            confirm();
+            runtime_.loop().run_once(base::Duration::zero());  // a signal ends endless input, too
+        }
+        if (input.failure()) {
+            on_failure(*input.failure());
         }
         return finish();
     }
 
 private:
     static constexpr std::size_t window_bytes = std::size_t{256} << 10U;
-    static constexpr std::size_t line_bytes_max = std::size_t{64} << 20U;
+    static constexpr std::size_t batch_bytes =
+        8'192;  // so many empty lines fit into the client's queue
     static constexpr std::size_t unconfirmed_max = 1'024;
 
-    void read_some() {
-        std::array<char, 8'192> buffer{};  // so many empty lines still fit into the client's queue
-        const ssize_t size = ::read(STDIN_FILENO, buffer.data(), buffer.size());
-        if (size < 0) {
-            if (errno != EINTR && errno != EAGAIN) {
-                on_failure({"usage", std::string("cannot read stdin: ") + std::strerror(errno)});
-            }
-            return;
-        }
-        const std::string bytes(buffer.data(), static_cast<std::size_t>(size));
-        const base::Result<std::string> text = options_.payload.raw ? bytes : decoder_.feed(bytes);
-        if (!text) {
-            return on_failure(text.error());
-        }
-        for (std::size_t i = 0; i < text->size() && !is_stopping_; ++i) {
-            const char c = (*text)[i];
-            const bool is_cr = c == '\r' && !options_.payload.raw;
-            if (!std::exchange(is_after_cr_, is_cr) || c != '\n') {
-                c == '\n' || is_cr ? publish_line() : line_.push_back(c);
-            }
-        }
-        if (line_.size() > line_bytes_max) {
-            on_failure({"too-large", "a line has more than 64 MiB"});
-        } else if (size == 0 && !line_.empty()) {
-            publish_line();
-        }
-        is_stopping_ = is_stopping_ || size == 0;
-    }
-
-    void publish_line() {
+    void publish_line(std::string_view line) {
         ++line_number_;
-        if (!options_.payload.raw) {
-            line_.erase(0, line_.size() - base::without_mark(line_).size());
-        }
-        if (const auto data = pack_payload(line_, options_.payload.json, options_.payload.raw)) {
+        line = options_.payload.raw ? line : base::without_mark(line);
+        if (const auto data =
+                pack_payload(std::string(line), options_.payload.json, options_.payload.raw)) {
             publish(*data);
-        } else if (!line_.empty()) {
+        } else if (!line.empty()) {
             on_failure({data.error().code,
                         "line " + std::to_string(line_number_) + ": " + data.error().detail});
         }
-        line_.clear();
     }
 
     void publish(const base::Bytes& data) {
@@ -185,9 +148,6 @@ private:
     client::Runtime& runtime_;
     const PublishOptions& options_;
     io::Signals signals_;
-    base::TextDecoder decoder_;
-    std::string line_;
-    bool is_after_cr_ = false;
     std::uint64_t line_number_ = 0;
     std::size_t unconfirmed_ = 0;  // batches
     bool has_batch_ = false;

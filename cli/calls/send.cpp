@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/words.h"
 #include "cli/calls/payload.h"
 #include "cli/calls/streamed_request.h"
 #include "cli/find_router.h"
@@ -301,12 +302,8 @@ public:
         const char* what_is_missing = options_.envelope.destination.ends_with("@**")
                                           ? " answered; no answer from an instance on "
                                           : " answered; no answer from ";
-        std::string names;
-        for (const std::string& machine : missing) {
-            names += (names.empty() ? "" : ", ") + machine;
-        }
         complain(about + ": " + std::to_string(answered) + " of " + std::to_string(expected) +
-                 what_is_missing + names);
+                 what_is_missing + base::joined(missing));
         return exit_some_missing;
     }
 
@@ -335,7 +332,7 @@ private:
         view.data = data;
         Json object{{"schema", "jetway.answer/1"}, {"microseconds", base::to_microseconds(took)}};
         object.update(show_envelope(view));
-        print(envelope::write_json(object) + "\n");
+        print(console::json_line(object) + "\n");
     }
 
     client::Client& client_;

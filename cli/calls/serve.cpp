@@ -43,7 +43,7 @@ std::string line_of(const envelope::EnvelopeView& view, bool json, const client:
         if (const std::string id = client.call_id(); !id.empty()) {
             shown["callId"] = id;
         }
-        return envelope::write_json(shown) + "\n";
+        return console::json_line(shown) + "\n";
     }
     std::string line = console::printable(view.source) + ": ";
     if (!view.error.empty()) {
@@ -62,6 +62,8 @@ int run_listen(const ListenOptions& options) {
                      .entry = {.name = options.name, .capabilities = {}, .version = {}},
                      .doing = "listening",
                      .time_limit = options.time_limit});
+    const ReaderWatch reader(service.loop(),
+                             [&service] { service.is_stopping() ? void() : service.stop(); });
     std::uint64_t seen = 0;
     bool is_done = false;
     return service.run([&](const envelope::EnvelopeView& view, std::uint64_t job) {

@@ -126,7 +126,8 @@ std::optional<int> try_streamed(client::Client& client, envelope::EnvelopeFields
     const transport::DataStream& stream = *call->stream;
     Piping piping(runtime,
                   {.shows_progress = ::isatty(STDERR_FILENO) == 1 && ::isatty(STDOUT_FILENO) == 0,
-                   .ends_with_peer = true});
+                   .ends_with_peer = true,
+                   .filter = ::isatty(STDOUT_FILENO) == 1 ? data_filter() : nullptr});
     call->on_joined = [&] {
         client.forget(id);
         piping.start(std::move(call->stream));

@@ -9,6 +9,7 @@
 
 #include "cli/calls/payload.h"
 #include "cli/find_router.h"
+#include "cli/queued_output.h"
 #include "cli/verbs.h"
 #include "faces/console/text.h"
 #include "runtime/io/loop/signals.h"
@@ -83,7 +84,7 @@ std::string show_publication(const client::Publication& message, const Subscribe
                     {"missed", message.missed ? Json(*message.missed) : Json()},
                     {"gone", message.is_gone}};
         object["data"] = std::move(show_envelope(view)["data"]);
-        return envelope::write_json(object) + "\n";
+        return console::json_line(object) + "\n";
     }
     if (options.raw) {
         return show_data(message.data, options.to_terminal);
@@ -109,7 +110,9 @@ public:
         subscribe();
         while (!is_stopping_ && !failure_ && !has_enough()) {
             if (runtime_.now() >= deadline_ ||
-                !runtime_.wait_until([this] { return is_stopping_ || collect(); }, deadline_) ||
+                !runtime_.wait_until(
+                    [this] { return (is_stopping_ |= reader_.is_gone()) || collect(); },
+                    deadline_) ||
                 !write()) {
                 report_missed();
                 return fail_at_time_limit(options_);
@@ -221,6 +224,7 @@ private:
     const bool is_file_ = ::lseek(STDOUT_FILENO, 0, SEEK_CUR) >= 0;
     io::Signals signals_;
     io::Output output_;
+    ReaderWatch reader_{runtime_.loop()};
     std::string text_;
     std::uint64_t seen_ = 0;
     std::uint64_t missed_ = 0;

@@ -15,6 +15,7 @@
 #include "cli/verbs.h"
 #include "envelope/json.h"
 #include "faces/console/fields.h"
+#include "faces/console/text.h"
 #include "runtime/client/client.h"
 #include "runtime/client/subscribe.h"
 #include "runtime/io/loop/signals.h"
@@ -70,7 +71,13 @@ public:
 private:
     // Also returns after a signal.
     void wait_until(const std::function<bool()>& done, base::Instant deadline) {
-        runtime_.wait_until([&] { return ended_ || done(); }, deadline);
+        runtime_.wait_until(
+            [&] {
+                ended_ |=
+                    options_.exec.command.empty() && (reader_.is_gone() || output_.has_dropped());
+                return ended_ || done();
+            },
+            deadline);
     }
 
     // Waits until the instances are other ones than last time, and tells them.
@@ -110,7 +117,7 @@ private:
     }
 
     base::Result<void> tell(const Json& found) {
-        const std::string line = envelope::write_json(found) + "\n";
+        const std::string line = console::json_line(found) + "\n";
         if (options_.exec.command.empty()) {
             print(line);
             return {};
@@ -126,7 +133,7 @@ private:
         if (!*output) {
             return output->error();
         }
-        print(base::as_text(**output));
+        print(data_filter()(base::as_text(**output)));
         return {};
     }
 
@@ -135,6 +142,7 @@ private:
     bool ended_ = false;
     client::Runtime runtime_;
     QueuedOutput output_{runtime_.loop()};
+    ReaderWatch reader_{runtime_.loop()};
     io::Signals signals_;
     ExecPool pool_;
     client::Client router_;

@@ -3,6 +3,7 @@
 #include <nlohmann/json.hpp>
 
 #include "cli/output.h"
+#include "cli/queued_output.h"
 #include "envelope/frame.h"
 
 namespace jetway::cli {
@@ -40,9 +41,14 @@ ClientHost::ClientHost(client::Client& client, Options options)
 ExitCode ClientHost::run(console::Command& command) {
     command_ = &command;
     command.start(*this);
-    while (!finished_) {
+    std::optional<ReaderWatch> reader;
+    if (!command.title().empty()) {  // a command that changes something goes on without a reader
+        reader.emplace(client_.runtime().loop());
+    }
+    const auto is_in_vain = [&reader] { return reader && reader->is_gone(); };
+    while (!finished_ && !is_in_vain()) {
         told_ = false;
-        client_.runtime().wait_until([this] { return told_ || !client_.is_open(); },
+        client_.runtime().wait_until([&] { return told_ || !client_.is_open() || is_in_vain(); },
                                      command.wake_at());
         if (!finished_ && !client_.is_open()) {
             const base::Error& why = client_.why_closed();

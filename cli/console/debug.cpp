@@ -5,20 +5,18 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
-#include <array>
-#include <cerrno>
 #include <csignal>
-#include <cstdlib>
 #include <filesystem>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
 
-#include "base/text_decoder.h"
 #include "cli/console/client_host.h"
 #include "cli/console/line_editor.h"
 #include "cli/find_router.h"
+#include "cli/input.h"
 #include "cli/output.h"
+#include "cli/queued_output.h"
 #include "cli/verbs.h"
 #include "faces/console/debug_session.h"
 #include "runtime/client/control.h"
@@ -43,13 +41,9 @@ struct DebugOptions {
 
 // $XDG_STATE_HOME/jetway/history. Empty if that folder can't be made.
 std::string history_file() {
-    const auto variable = [](const char* name) {
-        const char* value = std::getenv(name);
-        return value == nullptr ? std::string() : std::string(value);
-    };
-    std::filesystem::path folder = variable("XDG_STATE_HOME");
+    std::filesystem::path folder = environment("XDG_STATE_HOME");
     if (!folder.is_absolute()) {
-        folder = variable("HOME");
+        folder = environment("HOME");
         if (!folder.is_absolute()) {
             return {};
         }
@@ -75,18 +69,15 @@ public:
                      session_.on_time(moment());
                      go_on();
                  }),
-          signals_(client.runtime().loop(), {SIGINT}, [this](int) { interrupted_ = true; }) {
-        auto watched = io::Readable::watch(client.runtime().loop(), STDIN_FILENO, [this] {
-            readable_ = true;
-            stdin_->stop();
-        });
-        if (watched) {
-            stdin_ = std::move(*watched);
-        }
-    }
+          signals_(client.runtime().loop(), {SIGINT}, [this](int) { interrupted_ = true; }) {}
 
     // Reads from a terminal.
     int edit() {
+        auto watched = io::Readable::watch(client_.runtime().loop(), STDIN_FILENO, [this] {
+            readable_ = true;
+            stdin_->stop();
+        });
+        stdin_ = watched ? std::move(*watched) : nullptr;
         editor_.emplace(LineEditor::Hooks{.wait_for_key = [this] { return wait_for_input(); },
                                           .complete =
                                               [this](const std::string& before) {
@@ -116,16 +107,30 @@ public:
 
     // Reads from a pipe or a file.
     int read() {
-        while (open() && !end_of_input_) {
+        LineInput input(&client_.runtime().loop(), {.line_bytes_max = std::size_t{1} << 20U});
+        const ReaderWatch reader(client_.runtime().loop());
+        const auto is_over = [&] { return !open() || interrupted_ || reader.is_gone(); };
+        while (!is_over() && !input.has_ended()) {
+            std::optional<LineInput::Line> line;
             client_.runtime().wait_until(
-                [this] { return !open() || session_.wants_input() || interrupted_; }, base::never);
-            if (!open() || interrupted_ || !wait_for_input()) {
-                break;
+                [&] {
+                    return line || is_over() ||
+                           (session_.wants_input() && ((line = input.next()) || input.has_ended()));
+                },
+                base::never);
+            if (line && line->is_too_long) {
+                exit_code_ = fail("stdin", {"too-large", "a line has more than 1 MiB"});
+            } else if (line) {
+                type(line->text + "\n");
+                client_.runtime().loop().run_once(base::Duration::zero());  // for a signal
             }
-            read_some();
         }
-        client_.runtime().wait_until([this] { return !open() || interrupted_ || session_.ended(); },
-                                     base::never);
+        exit_code_ = input.failure() ? fail("stdin", *input.failure()) : exit_code_;
+        if (!is_over()) {
+            session_.on_end(moment());
+            go_on();
+        }
+        client_.runtime().wait_until(is_over, base::never);
         return finish();
     }
 
@@ -173,26 +178,6 @@ private:
         client_.runtime().now();  // updates the loop's clock
         session_.on_bytes(base::as_bytes(text), moment());
         go_on();
-    }
-
-    void read_some() {
-        std::array<char, 4096> room{};
-        const ssize_t count = ::read(STDIN_FILENO, room.data(), room.size());
-        if (count < 0 && errno == EINTR) {
-            return;
-        }
-        const base::Result<std::string> text =
-            decoder_.feed({room.data(), count > 0 ? static_cast<std::size_t>(count) : 0});
-        if (text) {
-            type(*text);
-        } else {
-            exit_code_ = fail("stdin", text.error());
-        }
-        if (count <= 0 || !text) {
-            end_of_input_ = true;
-            session_.on_end(moment());
-            go_on();
-        }
     }
 
     void go_on() {
@@ -246,12 +231,10 @@ private:
     DebugSession session_;
     io::Timer timer_;
     io::Signals signals_;
-    std::unique_ptr<io::Readable> stdin_;  // nullptr for a file, which is always readable
-    base::TextDecoder decoder_;
+    std::unique_ptr<io::Readable> stdin_;
     int exit_code_ = exit_yes;
     bool readable_ = false;
     bool interrupted_ = false;
-    bool end_of_input_ = false;
     std::optional<LineEditor> editor_;
     bool editing_ = false;  // the prompt is shown
     console::Names names_;

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "base/text_decoder.h"
+#include "base/words.h"
 #include "cli/agent/agent_folder.h"
 #include "cli/console/client_host.h"
 #include "cli/find_router.h"
@@ -52,7 +53,7 @@ RouterOptions with_running_agent(RouterOptions options) {
     // The package starts a router of its own beside an agent's unit.
     for (std::size_t i = 0; i < std::min(agents.size(), listed_max); ++i) {
         if (here.sockets.empty() || agents[i].is_own || agents[i].socket.starts_with("/run/")) {
-            complain("an agent runs here: add --socket " + agents[i].socket);
+            complain("an agent runs here: add --socket " + base::shell_word(agents[i].socket));
         }
     }
     return options;

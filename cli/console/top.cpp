@@ -17,6 +17,7 @@
 #include "cli/output.h"
 #include "cli/verbs.h"
 #include "faces/console/fields.h"
+#include "faces/console/text.h"
 #include "runtime/client/control.h"
 #include "runtime/io/loop/signals.h"
 
@@ -186,9 +187,9 @@ private:
         for (const Json& one : routers) {
             list.push_back(one);
         }
-        return envelope::write_json({{"schema", "jetway.top/1"},
-                                     {"routers", std::move(list)},
-                                     {"missing", missing_}}) +
+        return console::json_line({{"schema", "jetway.top/1"},
+                                   {"routers", std::move(list)},
+                                   {"missing", missing_}}) +
                "\n";
     }
 

@@ -3,6 +3,8 @@
 #include <CLI/CLI.hpp>
 #include <sstream>
 
+#include "base/words.h"
+
 namespace jetway::cli {
 
 namespace {
@@ -59,10 +61,7 @@ std::vector<std::string> choices_of(const CLI::Option& option) {
 }
 
 std::string value_name_of(const CLI::Option& option) {
-    std::string choices;
-    for (const std::string& choice : choices_of(option)) {
-        choices += (choices.empty() ? "" : "|") + choice;
-    }
+    const std::string choices = base::joined(choices_of(option), "|");
     const std::string type = option.get_type_name();  // "UINT:INT in [1 - 1000]"
     const std::string kind = type.ends_with(":PORT") ? type : type.substr(0, type.find(':'));
     return !choices.empty() ? choices : kind == "INT" || kind == "UINT" ? "N" : kind;

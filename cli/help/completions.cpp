@@ -1,6 +1,7 @@
 // Completions for bash, zsh and fish. Each is a table of what can follow a verb.
 #include <CLI/CLI.hpp>
 
+#include "base/words.h"
 #include "cli/help/command_tree.h"
 #include "cli/help/manual.h"
 #include "cli/verbs.h"
@@ -8,23 +9,6 @@
 namespace jetway::cli {
 
 namespace {
-
-// In single quotes, for any of the three shells.
-std::string in_quotes(const std::string& text) {
-    std::string safe;
-    for (const char c : text) {
-        safe += c == '\'' ? "'\\''" : std::string(1, c);
-    }
-    return "'" + safe + "'";
-}
-
-std::string joined(const std::vector<std::string>& words) {
-    std::string text;
-    for (const std::string& word : words) {
-        text += (text.empty() ? "" : " ") + word;
-    }
-    return text;
-}
 
 std::vector<std::string> names_of_verbs(const Command& command) {
     std::vector<std::string> names;
@@ -50,16 +34,18 @@ std::string bash_completion(const CLI::App& app) {
         std::string values;
         for (const CLI::Option* option : command.options) {
             const std::vector<std::string> names = names_of(*option);
-            options += (options.empty() ? "" : " ") + joined(names);
+            options += (options.empty() ? "" : " ") + base::joined(names, " ");
             if (const std::vector<std::string> choices = choices_of(*option); !choices.empty()) {
-                values += " " + names.back() + ") words=" + in_quotes(joined(choices)) + " ;;";
+                values += " " + names.back() +
+                          ") words=" + base::shell_word(base::joined(choices, " ")) + " ;;";
             }
         }
-        table += "        " + (command.name.empty() ? "" : "\"" + command.name + " \"") + "*)\n" +
-                 "            words=" + in_quotes(joined(names_of_verbs(command))) + "\n" +
-                 "            options=" + in_quotes(options) + "\n" +
-                 (values.empty() ? "" : "            case $before in" + values + " esac\n") +
-                 "            ;;\n";
+        table +=
+            "        " + (command.name.empty() ? "" : "\"" + command.name + " \"") + "*)\n" +
+            "            words=" + base::shell_word(base::joined(names_of_verbs(command), " ")) +
+            "\n" + "            options=" + base::shell_word(options) + "\n" +
+            (values.empty() ? "" : "            case $before in" + values + " esac\n") +
+            "            ;;\n";
     }
     return "# Completion of `jetway` for bash. `jetway completion` has written it.\n"
            "_jetway() {\n"
@@ -79,17 +65,17 @@ std::string zsh_completion(const CLI::App& app) {
     for (const Command& command : most_exact_first(app)) {
         std::string verbs;
         for (const CLI::App* verb : command.verbs) {
-            verbs += " " + in_quotes(verb->get_name() + ":" + verb->get_description());
+            verbs += " " + base::shell_word(verb->get_name() + ":" + verb->get_description());
         }
         std::string options;
         std::string values;
         for (const CLI::Option* option : command.options) {
             const std::vector<std::string> names = names_of(*option);
             for (const std::string& name : names) {
-                options += " " + in_quotes(name + ":" + option->get_description());
+                options += " " + base::shell_word(name + ":" + option->get_description());
             }
             if (const std::vector<std::string> choices = choices_of(*option); !choices.empty()) {
-                values += " " + names.back() + ") verbs=(" + joined(choices) + ") ;;";
+                values += " " + names.back() + ") verbs=(" + base::joined(choices, " ") + ") ;;";
             }
         }
         table += "    " + (command.name.empty() ? "" : "\"" + command.name + " \"") + "*)\n" +
@@ -123,11 +109,11 @@ std::string fish_completion(const CLI::App& app) {
                     command.name.substr(from, to - from);
             from = to + 1;
         }
-        const std::string start =
-            "complete -c jetway -n " + in_quotes(here.empty() ? "__fish_use_subcommand" : here);
+        const std::string start = "complete -c jetway -n " +
+                                  base::shell_word(here.empty() ? "__fish_use_subcommand" : here);
         for (const CLI::App* verb : command.verbs) {
             lines += start + " -f -a " + verb->get_name() + " -d " +
-                     in_quotes(verb->get_description()) + "\n";
+                     base::shell_word(verb->get_description()) + "\n";
         }
         for (const CLI::Option* option : command.options) {
             lines += start;
@@ -138,11 +124,11 @@ std::string fish_completion(const CLI::App& app) {
                 lines += " -l " + name;
             }
             if (const std::vector<std::string> choices = choices_of(*option); !choices.empty()) {
-                lines += " -x -a " + in_quotes(joined(choices));
+                lines += " -x -a " + base::shell_word(base::joined(choices, " "));
             } else if (takes_value(*option)) {
                 lines += " -r";
             }
-            lines += " -d " + in_quotes(option->get_description()) + "\n";
+            lines += " -d " + base::shell_word(option->get_description()) + "\n";
         }
     }
     return lines;

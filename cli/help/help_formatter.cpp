@@ -6,6 +6,7 @@
 #include <set>
 #include <sstream>
 
+#include "base/words.h"
 #include "cli/help/command_tree.h"
 #include "cli/help/usage.h"
 
@@ -21,15 +22,6 @@ constexpr std::size_t line_width_max = 80;
 constexpr std::array<const char*, 12> first_subcommands = {"up",      "run",  "serve",  "listen",
                                                            "request", "send", "routes", "debug",
                                                            "doctor",  "init", "invite", "join"};
-
-template <typename Texts>
-std::string joined(const Texts& texts, const std::string& separator) {
-    std::string all;
-    for (const std::string& text : texts) {
-        all += (all.empty() ? "" : separator) + text;
-    }
-    return all;
-}
 
 // CLI11 keeps these options in the order of their addresses.
 std::set<std::string> sorted_names(const std::set<CLI::Option*>& options) {
@@ -70,9 +62,9 @@ std::string description_of(const CLI::Option& option) {
     note("", range_of(option));
     note("default: ", usual);
     note("environment: ", option.get_envname());
-    note("needs ", joined(sorted_names(option.get_needs()), ", "));
-    note("not with ", joined(sorted_names(option.get_excludes()), ", "));
-    return option.get_description() + (notes.empty() ? "" : " (" + joined(notes, "; ") + ")");
+    note("needs ", base::joined(sorted_names(option.get_needs()), ", "));
+    note("not with ", base::joined(sorted_names(option.get_excludes()), ", "));
+    return option.get_description() + (notes.empty() ? "" : " (" + base::joined(notes, "; ") + ")");
 }
 
 // A name, and its description in a column to the right.
@@ -160,7 +152,8 @@ public:
     }
 
     std::string make_option(const CLI::Option* option, bool is_positional) const override {
-        std::string name = is_positional ? option->get_name(true) : joined(names_of(*option), ",");
+        std::string name =
+            is_positional ? option->get_name(true) : base::joined(names_of(*option), ",");
         if (is_positional ? !choices_of(*option).empty() : takes_value(*option)) {
             name += " " + value_name_of(*option);
         }

@@ -75,8 +75,9 @@ std::string usage_error(const CLI::App& app, const CLI::Error& error) {
     const CLI::App& verb = last_verb(app);
     const std::vector<std::string> rest = app.remaining(true);
     const bool is_extra = error.get_exit_code() == static_cast<int>(CLI::ExitCodes::ExtrasError);
-    const std::string what =
-        is_extra && !rest.empty() ? unknown(verb, rest.front()) : std::string(error.what());
+    const std::string what = is_extra && !rest.empty()
+                                 ? unknown(verb, rest.front().substr(0, rest.front().find('\0')))
+                                 : std::string(error.what());
     return name_of(verb) + ": " + enrollment::without_tokens(what) +
            (what.ends_with('?') ? " " : ". ") + usage_of(verb) + "\n";
 }

@@ -2,6 +2,7 @@
 #include <cstdio>
 #include <filesystem>
 
+#include "base/words.h"
 #include "cli/deployment_file.h"
 #include "cli/machine/next_start.h"
 #include "cli/output.h"
@@ -123,10 +124,7 @@ public:
                 problem(machine, loaded.error().detail);
             }
         }
-        std::string list;
-        for (const std::string& one : only_there(machine, here, files)) {
-            list += (list.empty() ? "" : ", ") + one;
-        }
+        const std::string list = base::joined(only_there(machine, here, files));
         if (!list.empty() && (own_.empty() || (machine.name != own_ && machine.name != "*"))) {
             unseen_ +=
                 console::printable("not checked, because it is on " + machine.name + ": " + list) +

@@ -7,9 +7,10 @@
 #include <filesystem>
 #include <sstream>
 
-#include "cli/console/typed_lines.h"
+#include "base/words.h"
 #include "cli/deployment_file.h"
 #include "cli/find_router.h"
+#include "cli/input.h"
 #include "cli/machine/router_group.h"
 #include "cli/map/scratch_folder.h"
 #include "cli/output.h"
@@ -127,7 +128,7 @@ public:
           ingresses_(std::move(ingresses)),
           grace_(grace),
           signals_(runtime_.loop(), {SIGINT, SIGTERM, SIGHUP}, [this](int) { signalled_ = true; }),
-          typed_(runtime_.loop()),
+          typed_(&runtime_.loop(), {.line_bytes_max = 1'024}),
           group_(runtime_, json, colour) {}
 
     int run(const std::string& page) {
@@ -164,23 +165,33 @@ private:
         if (!signalled_) {
             print(page.empty() ? "" : "The mesh in a browser: " + page + "\n");
             print("all " + std::to_string(members_.size()) +
-                  " routers answer. Try: jetway routes --socket " + members_.front().socket +
-                  "   Ctrl-C ends them.\n");
+                  " routers answer. Try: jetway routes --socket " +
+                  base::shell_word(members_.front().socket) + "   Ctrl-C ends them.\n");
         }
-        if (!signalled_ && typed_.open()) {
+        if (!signalled_ && takes_commands()) {
             print("To try a failure, type: stop " + members_.back().machine + "\n");
         }
         return true;
     }
 
+    bool takes_commands() const { return !typed_.is_file() && !typed_.has_ended(); }
+
     // Until Ctrl-C, or until no router is left. Returns the exit code.
     int attend() {
         while (true) {
-            std::optional<std::string> line;
-            runtime_.wait_until([&] { return disturbed() || (line = typed_.next()).has_value(); },
-                                base::never);
+            // If it read from a terminal in the background, the system would stop this process.
+            const auto may_read = [this] {
+                return takes_commands() &&
+                       (::isatty(STDIN_FILENO) == 0 || ::tcgetpgrp(STDIN_FILENO) == ::getpgrp());
+            };
+            std::optional<LineInput::Line> line;
+            const auto has_news = [&] {
+                return line || disturbed() || (may_read() && (line = typed_.next()).has_value());
+            };
+            while (!runtime_.wait_until(has_news, runtime_.now() + std::chrono::seconds(1))) {
+            }
             if (line) {
-                obey(*line);
+                obey(std::string(base::without_mark(line->text)));
                 continue;
             }
             if (!ended_by_itself()) {
@@ -189,7 +200,7 @@ private:
             const bool last = group_.running() == 0;
             for (const RouterGroup::Ended& ended : group_.take_ended()) {
                 complain(ended.what + (last ? "; no other runs" : "; the others go on") +
-                         (last || !typed_.open()
+                         (last || !takes_commands()
                               ? ""
                               : ". To start it again, type: start " + ended.machine));
             }
@@ -282,7 +293,7 @@ private:
     QueuedOutput output_{runtime_.loop()};
     bool signalled_ = false;
     io::Signals signals_;
-    TypedLines typed_;
+    LineInput typed_;
     RouterGroup group_;
 };
 

@@ -10,6 +10,7 @@
 #include <filesystem>
 
 #include "runtime/io/files/file.h"
+#include "runtime/io/files/plain_calls.h"
 #include "runtime/io/loop/descriptor.h"
 
 namespace jetway::cli {
@@ -93,14 +94,7 @@ base::Error last_disk_error() {
 }
 
 base::Result<void> write_whole(int file, base::ByteView bytes) {
-    while (!bytes.empty()) {
-        const ssize_t written = ::write(file, bytes.data(), bytes.size());
-        if (written < 0 && errno != EINTR) {
-            return last_disk_error();
-        }
-        bytes = bytes.subspan(static_cast<std::size_t>(std::max<ssize_t>(written, 0)));
-    }
-    return {};
+    return io::write_all(file, base::as_text(bytes)) ? base::Result<void>() : last_disk_error();
 }
 
 base::Result<void> sync_and_close(int file) {

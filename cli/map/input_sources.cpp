@@ -1,17 +1,16 @@
 #include "cli/map/input_sources.h"
 
-#include <poll.h>
+#include <fcntl.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <cstring>
-#include <fstream>
-#include <iostream>
 #include <new>
 
 #include "cli/output.h"
 #include "envelope/digest.h"
+#include "runtime/io/loop/descriptor.h"
 
 namespace jetway::cli {
 
@@ -21,19 +20,15 @@ constexpr std::size_t map_line_bytes_max = std::size_t{1} << 20U;
 constexpr std::size_t list_bytes_max = std::size_t{1} << 30U;
 
 // A name may have any byte but NUL. So only a large text with many odd bytes counts as no list.
-base::Result<std::string> read_names(std::istream& from) {
+base::Result<std::string> read_names(int from, bool has_known_size) {
     base::TextDecoder decoder;
     std::string text;
     std::size_t odd_bytes = 0;
     std::size_t name_bytes = 0;
-    std::array<char, 65'536> block{};
     for (bool is_last = false; !is_last;) {
-        from.read(block.data(), block.size());
-        const auto count = static_cast<std::size_t>(from.gcount());
-        if (is_last = count == 0; is_last && !from.eof()) {
-            return base::Error{"usage", std::strerror(errno)};
-        }
-        const base::Result<std::string> piece = decoder.feed({block.data(), count});
+        const base::Result<std::string> block = read_block(from);
+        const base::Result<std::string> piece = block ? decoder.feed(*block) : block;
+        is_last = block && block->empty();
         if (!piece) {
             return piece.error();
         }
@@ -43,10 +38,10 @@ base::Result<std::string> read_names(std::istream& from) {
             odd_bytes += is_control || (c == '\0' && name_bytes == 0) ? 1 : 0;
             name_bytes = is_end ? 0 : name_bytes + 1;
         }
-        text += *piece;
-        if (text.size() > list_bytes_max) {
-            return base::Error{"usage", "it has more than 1 GiB"};
+        if (!has_known_size && text.size() + piece->size() > input_bytes_max) {
+            return base::Error{"usage", "it has more than 64 MiB: save so long a list in a file"};
         }
+        text += *piece;
         if (name_bytes > map_line_bytes_max || odd_bytes > map_line_bytes_max + text.size() / 32) {
             return base::Error{"usage", "it is no list: expected one name of a file in each line"};
         }
@@ -84,9 +79,13 @@ base::Result<std::string> InputFiles::read_list(const std::string& path) {
         !unknown) {
         return refusal("it has more than 1 GiB, and --files-from expects a list of names");
     }
-    std::ifstream file(path == "-" ? "" : path, std::ios::binary);
+    const io::Descriptor file(path == "-" ? ::fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3)
+                                          : ::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    if (file.get() < 0) {
+        return refusal(std::strerror(errno));
+    }
     try {
-        base::Result<std::string> text = read_names(path == "-" ? std::cin : file);
+        base::Result<std::string> text = read_names(file.get(), !unknown);
         if (!text) {
             return refusal(text.error().detail);
         }
@@ -189,7 +188,8 @@ std::optional<MapInput> InputFiles::next() {
 
 // --- Lines
 
-InputLines::InputLines(const MapOptions& options) : options_(options) {
+InputLines::InputLines(const MapOptions& options)
+    : options_(options), input_(nullptr, {.line_bytes_max = map_line_bytes_max}) {
     std::array<char, 65'536> block{};
     off_t at = ::lseek(STDIN_FILENO, 0, SEEK_CUR);
     std::error_code ignored;
@@ -206,55 +206,24 @@ InputLines::InputLines(const MapOptions& options) : options_(options) {
     }
 }
 
-void InputLines::read_more() {
-    pollfd input{STDIN_FILENO, POLLIN, 0};
-    while (!has_read_all_ && !failure_ && (unread_.size() - unread_at_ < map_line_bytes_max) &&
-           ::poll(&input, 1, 0) == 1) {
-        std::array<char, 65'536> block{};
-        const ssize_t count = ::read(STDIN_FILENO, block.data(), block.size());
-        if (count < 0) {
-            failure_ = {"usage", std::string("can't read standard input: ") + std::strerror(errno)};
-            return;
-        }
-        const auto text = decoder_.feed({block.data(), static_cast<std::size_t>(count)});
-        if (!text || (options_.is_strict && decoder_.is_utf16())) {
-            failure_ = {"usage",
-                        text ? std::string("the lines are UTF-16, which --strict refuses: ") +
-                                   base::utf16_remedy
-                             : "can't read standard input: " + text.error().detail};
-            return;
-        }
-        has_read_all_ = count == 0;
-        unread_.erase(0, std::exchange(unread_at_, 0)).append(*text);
-        known_ += is_counted_ ? 0 : static_cast<std::uint64_t>(std::ranges::count(*text, '\n'));
-        if (has_read_all_ && (unread_.empty() ? is_too_long_ : !unread_.ends_with('\n'))) {
-            unread_ += '\n';
-            ++known_;
-        }
-    }
-}
-
 std::optional<MapInput> InputLines::next() {
-    read_more();
-    const std::size_t end = unread_.find('\n', unread_at_);
-    if (end == std::string::npos && unread_.size() - unread_at_ >= map_line_bytes_max) {
-        is_too_long_ = true;
-        unread_at_ = unread_.size();
+    std::optional<LineInput::Line> read = failure_ ? std::nullopt : input_.next();
+    failure_ = failure_ ? failure_ : input_.failure();
+    if (options_.is_strict && input_.is_utf16()) {
+        failure_ = {"usage", std::string("the lines are UTF-16, which --strict refuses: ") +
+                                 base::utf16_remedy};
     }
-    if (end == std::string::npos || failure_) {
+    known_ = std::max(known_, input_.lines_read());
+    if (!read || failure_) {
         return std::nullopt;
     }
-    MapInput line{unread_.substr(unread_at_, end - unread_at_)};
-    unread_at_ = end + 1;
     const std::string number = std::to_string(++line_number_);
-    if (std::exchange(is_too_long_, false)) {
+    if (read->is_too_long) {
         return MapInput{
             .text = "line " + number,
             .problem = base::Error{"usage", "a line has more than 1 MiB: give such data as files"}};
     }
-    if (line.text.ends_with('\r')) {
-        line.text.pop_back();
-    }
+    MapInput line{std::move(read->text)};
     if (!options_.out.empty()) {  // with the hash, a changed line is not taken for done
         line.output = options_.out + "/" + number + "-" +
                       envelope::sha256_hex(base::as_bytes(line.text)).substr(0, 8) +

@@ -3,7 +3,7 @@
 
 #include <filesystem>
 
-#include "base/text_decoder.h"
+#include "cli/input.h"
 #include "cli/map/map_options.h"
 
 namespace jetway::cli {
@@ -42,23 +42,17 @@ public:
 
     // Returns nothing at the end, after a failure, or while no line has come.
     std::optional<MapInput> next();
-    bool has_ended() const { return has_read_all_ && unread_at_ == unread_.size(); }
+    bool has_ended() const { return !failure_ && input_.has_ended(); }
     std::uint64_t known_left() const { return known_ - std::min(known_, line_number_); }
-    bool knows_total() const { return is_counted_ || has_read_all_; }
+    bool knows_total() const { return is_counted_ || input_.has_read_all(); }
     const std::optional<base::Error>& failure() const { return failure_; }
 
 private:
-    void read_more();
-
     const MapOptions& options_;
-    base::TextDecoder decoder_;
-    std::string unread_;
-    std::size_t unread_at_ = 0;
+    LineInput input_;
     std::uint64_t line_number_ = 0;
     std::uint64_t known_ = 0;
     bool is_counted_ = false;
-    bool has_read_all_ = false;
-    bool is_too_long_ = false;  // the current line
     std::optional<base::Error> failure_;
 };
 

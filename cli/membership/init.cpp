@@ -3,6 +3,7 @@
 
 #include "base/listen_address.h"
 #include "base/units.h"
+#include "base/words.h"
 #include "cli/membership/machine_setup.h"
 #include "cli/names/names.h"
 #include "cli/verbs.h"
@@ -157,7 +158,8 @@ int init_mesh(const InitOptions& options) {
           (is_packaged(machine.file) ? io::folder_of(machine.file) : machine.file) +
           ", and keep the backup secret.\n");
     const int exit_code = start_router(options.setup, name, false);
-    const std::string with_file = is_packaged(machine.file) ? "" : " --file " + machine.file;
+    const std::string with_file =
+        is_packaged(machine.file) ? "" : " --file " + base::shell_word(machine.file);
     print(exit_code == exit_yes ? "To add a machine: jetway invite NAME" + with_file + "\n" : "");
     journal.finish();
     return exit_code;

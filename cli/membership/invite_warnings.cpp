@@ -6,6 +6,7 @@
 #include <chrono>
 
 #include "base/hex.h"
+#include "base/words.h"
 #include "cli/membership/join_client.h"
 #include "cli/membership/machine_setup.h"
 #include "cli/membership/token_warnings.h"
@@ -53,7 +54,7 @@ void warn_if_unusable(const enrollment::Token& token, const config::MachineConfi
     struct stat found {};
     if (::stat(folder.c_str(), &found) == 0 && found.st_uid == 0 && has_packaged_unit(file)) {
         complain("warning: the router can't use the token until you run `chown -R jetway: " +
-                 folder + "`");
+                 base::shell_word(folder) + "`");
     }
     const auto listener = std::ranges::find_if(machine.listen, &base::Address::is_encrypted);
     if (listener == machine.listen.end()) {

@@ -6,6 +6,7 @@
 #include <cstring>
 
 #include "base/hex.h"
+#include "cli/input.h"
 #include "cli/machine/systemd.h"
 #include "cli/membership/join_client.h"
 #include "cli/membership/member_files.h"
@@ -304,9 +305,8 @@ base::Result<enrollment::Token> take_join_token(const std::string& file) {
         ::unsetenv(join_token_variable);
     }
     if (file == "-") {  // /dev/stdin can't be opened if it is a socket, or another user's pipe
-        constexpr std::size_t input_bytes_max = 65'536;
-        text.resize(input_bytes_max);
-        text.resize(std::fread(text.data(), 1, text.size(), stdin));
+        const base::Result<std::string> piped = read_stdin();
+        return piped ? enrollment::parse_token(*piped) : piped.error();
     } else if (enrollment::parse_token(file)) {
         return base::Error{"usage",
                            "--token-file takes the name of a file: put the token into one, or into "

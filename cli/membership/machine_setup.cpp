@@ -12,6 +12,7 @@
 #include "base/listen_address.h"
 #include "base/plain_text.h"
 #include "base/units.h"
+#include "base/words.h"
 #include "cli/deployment_file.h"
 #include "cli/find_router.h"
 #include "cli/machine/systemd.h"
@@ -187,7 +188,8 @@ base::Result<std::string> with_names_setting(const std::string& file, const std:
     std::string longer = *text + (text->ends_with('\n') ? "" : "\n") + names_setting() + "\n";
     if (!listens(longer)) {
         return base::Error{"usage", "--names can't extend " + file + ": write `" + names_setting() +
-                                        "` into it, and run `jetway names " + file + " --apply`"};
+                                        "` into it, and run `jetway names " +
+                                        base::shell_word(file) + " --apply`"};
     }
     return longer;
 }
@@ -349,8 +351,8 @@ base::Error setup_differs(const std::string& file, const std::string& option,
                           const std::string& key) {
     const std::string further =
         key == "names"
-            ? ". The usual value is {listen: [\"127.0.0.1:53\"]}. Then run `jetway names " + file +
-                  " --apply`"
+            ? ". The usual value is {listen: [\"127.0.0.1:53\"]}. Then run `jetway names " +
+                  base::shell_word(file) + " --apply`"
             : "";
     return {"EEXIST", "this machine is set up already, but not with " + option + ", and " + file +
                           " stays as it is. Change `" + key + "` there, and reload the router" +
@@ -463,7 +465,8 @@ base::Result<void> NewMachine::write(const std::vector<File>& files) const {
 }
 
 std::string start_command(const std::string& file) {
-    return has_packaged_unit(file) ? "systemctl restart jetway" : "jetway run " + file;
+    return has_packaged_unit(file) ? "systemctl restart jetway"
+                                   : "jetway run " + base::shell_word(file);
 }
 
 int start_router(const SetupOptions& options, const std::string& machine, bool needs_link) {

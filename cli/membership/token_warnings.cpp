@@ -2,6 +2,7 @@
 
 #include <set>
 
+#include "base/words.h"
 #include "cli/find_router.h"
 #include "cli/mesh_facts.h"
 #include "envelope/address.h"
@@ -44,7 +45,7 @@ std::string invite_options_of(const envelope::Claims& claims) {
     std::string options;
     const auto add = [&options](const char* option, const std::vector<std::string>& values) {
         for (const std::string& value : values) {
-            options += option + (value.find('*') == std::string::npos ? value : "'" + value + "'");
+            options += option + base::shell_word(value);
         }
     };
     add(" --role ", claims.roles);

@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <optional>
 
+#include "base/words.h"
 #include "cli/deployment_file.h"
 #include "cli/machine/machine_watch.h"
 #include "cli/machine/systemd.h"
@@ -141,7 +142,8 @@ std::string why_not_for_resolved(const config::NamesConfig& names, const names::
     constexpr fs::perms readable = fs::perms::others_read | fs::perms::others_exec;
     if (!io::is_missing(folder) &&
         (fs::status(folder, ignored).permissions() & readable) != readable) {
-        return "systemd-resolved can't read " + folder + ": run `chmod a+rx " + folder + "`";
+        return "systemd-resolved can't read " + folder + ": run `chmod a+rx " +
+               base::shell_word(folder) + "`";
     }
     if (conf.servers.empty()) {
         return {};

@@ -1,7 +1,6 @@
 // `jetway 9p`: reads and writes files of a router's /svc, or of any 9P server, without a mount.
 #include <CLI/CLI.hpp>
 #include <algorithm>
-#include <array>
 #include <cstdio>
 #include <ctime>
 #include <iomanip>
@@ -9,10 +8,11 @@
 #include <memory>
 #include <sstream>
 
-#include "base/text_decoder.h"
+#include "cli/input.h"
 #include "cli/ninep/ninep_client.h"
 #include "cli/options.h"
 #include "cli/output.h"
+#include "cli/queued_output.h"
 #include "cli/verbs.h"
 #include "faces/console/table.h"
 #include "faces/console/text.h"
@@ -54,30 +54,6 @@ int fail_at(const NinepVerb& verb, base::Error why) {
         why.detail = ninep::words_of(why);
     }
     return fail(verb.path, why);
-}
-
-std::string whole_stdin() {
-    std::string all;
-    std::array<char, 65'536> buffer{};
-    while (const std::size_t got = std::fread(buffer.data(), 1, buffer.size(), stdin)) {
-        all.append(buffer.data(), got);
-    }
-    return all;
-}
-
-// Reads up to the end of the next line of stdin, or a little further. Empty at the end.
-base::Result<std::string> read_lines(base::TextDecoder& decoder) {
-    std::string text;
-    for (int c = 0; c != EOF && !text.ends_with('\n');) {
-        c = std::fgetc(stdin);
-        const base::Result<std::string> more =
-            decoder.feed(std::string(c == EOF ? 0 : 1, static_cast<char>(c)));
-        if (!more) {
-            return more.error();
-        }
-        text += *more;
-    }
-    return text;
 }
 
 std::string mode_text(std::uint32_t mode) {
@@ -225,17 +201,17 @@ int run_ls(const NinepVerb& verb, bool colour) {
 base::Result<void> show_rest(NinepClient& client, ninep::Fid fid, bool as_lines = false) {
     std::uint64_t offset = 0;
     bool ends_line = true;
-    for (;;) {
+    for (const DataFilter shown = data_filter();;) {
         const base::Result<base::Bytes> bytes = client.read(fid, offset);
         if (!bytes) {
             return bytes.error();
         }
-        if (bytes->empty()) {
-            print(as_lines && !ends_line ? "\n" : "");
+        if (bytes->empty() || std::ferror(stdout) != 0) {
+            print(shown({}) + (as_lines && !ends_line ? "\n" : ""));
             return {};
         }
         ends_line = bytes->back() == '\n';
-        print(base::as_text(*bytes));
+        print(shown(base::as_text(*bytes)));
         offset += bytes->size();
     }
 }
@@ -251,7 +227,6 @@ int run_read(const NinepVerb& verb) {
 }
 
 int run_write(const NinepVerb& verb) {
-    const std::string data = verb.has_data ? verb.data : whole_stdin();
     NinepVerb at = verb;
     at.writes = true;
     std::string name;
@@ -271,7 +246,7 @@ int run_write(const NinepVerb& verb) {
         if (!opened) {
             return fail_at(verb, opened.error());
         }
-        const base::Result<void> written = client.write(fid, 0, data);
+        const base::Result<void> written = client.write(fid, 0, verb.data);
         return written ? exit_yes : fail_at(verb, written.error());
     });
 }
@@ -288,22 +263,23 @@ int run_rdwr(const NinepVerb& verb) {
             }
             return done ? exit_yes : fail_at(verb, done.error());
         };
-        if (verb.has_data || verb.whole) {
-            return once(verb.has_data ? verb.data : whole_stdin(), false);
+        if (verb.has_data) {
+            return once(verb.data, false);
         }
+        LineInput input(&client.runtime().loop(), {});
         int code = exit_yes;
-        for (base::TextDecoder decoder; code == exit_yes && !client.interrupted();) {
-            const base::Result<std::string> text = read_lines(decoder);
-            if (!text || text->empty()) {
-                return text ? exit_yes : fail("stdin", text.error());
-            }
-            std::istringstream lines(*text);
-            for (std::string line; code == exit_yes && std::getline(lines, line);) {
-                line.resize(line.size() - (line.ends_with('\r') ? 1 : 0));
-                code = once(std::string(base::without_mark(line)), true);
-            }
+        while (code == exit_yes && !client.interrupted() && std::ferror(stdout) == 0 &&
+               !input.has_ended()) {
+            std::optional<LineInput::Line> line;
+            client.runtime().wait_until(
+                [&] {
+                    return line || client.interrupted() || (line = input.next()) ||
+                           input.has_ended();
+                },
+                base::never);
+            code = line ? once(std::string(base::without_mark(line->text)), true) : exit_yes;
         }
-        return code;
+        return input.failure() ? fail("stdin", *input.failure()) : code;
     });
 }
 
@@ -316,8 +292,11 @@ int run_tail(const NinepVerb& verb) {
         }
         std::uint64_t offset = 0;
         std::uint64_t lines = 0;
+        const DataFilter shown = data_filter();
+        const ReaderWatch reader(client.runtime().loop(), [&client] { client.interrupt(); });
         bool at_end = false;  // the last read returned nothing
-        while (!client.interrupted() && (verb.lines == 0 || lines < verb.lines)) {
+        while (!client.interrupted() && std::ferror(stdout) == 0 &&
+               (verb.lines == 0 || lines < verb.lines)) {
             const base::Result<base::Bytes> bytes = client.read(fid, offset);
             if (!bytes) {
                 return client.interrupted() ? exit_yes : fail_at(verb, bytes.error());
@@ -333,7 +312,7 @@ int run_tail(const NinepVerb& verb) {
                 lines += end != std::string_view::npos ? 1 : 0;
                 const std::string_view line =
                     text.substr(0, end == std::string_view::npos ? end : end + 1);
-                print(line);
+                print(shown(line));
                 text.remove_prefix(line.size());
             }
         }
@@ -383,6 +362,16 @@ void add_ninep(CLI::App& group, Context& context) {
         verb->callback([options, run, verb, &context] {
             const CLI::Option* data = verb->get_option_no_throw("DATA");
             options->has_data = data != nullptr && data->count() > 0;
+            // It reads first, while a signal still ends the process.
+            if (!options->has_data && (options->whole || verb->get_name() == "write")) {
+                const base::Result<std::string> whole = read_stdin();
+                if (!whole) {
+                    context.exit_code = fail("stdin", whole.error());
+                    return;
+                }
+                options->data = *whole;
+                options->has_data = true;
+            }
             context.exit_code = run(*options);
         });
         return std::make_pair(verb, options);

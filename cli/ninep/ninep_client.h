@@ -63,6 +63,8 @@ public:
     // Waits for `how_long`. False if a signal came first.
     bool pause(base::Duration how_long);
     bool interrupted() const { return interrupted_; }
+    void interrupt() { interrupted_ = true; }
+    client::Runtime& runtime() { return runtime_; }
     mounts::Client& client() { return *client_; }
     const std::string& address() const { return address_; }
 

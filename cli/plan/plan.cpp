@@ -17,6 +17,7 @@
 #include "cli/plan/rehearsal.h"
 #include "cli/plan/study.h"
 #include "cli/verbs.h"
+#include "faces/console/text.h"
 
 namespace jetway::cli {
 
@@ -126,7 +127,7 @@ int run_plan(const PlanOptions& options, const Context& context) {
         study_against(*study, options.against, std::move(*old));
     }
     if (options.json) {
-        print(envelope::write_json(plan_json(*study)) + "\n");
+        print(console::json_line(plan_json(*study)) + "\n");
     } else if (options.mermaid) {
         print(plan_mermaid(*study));
     } else {

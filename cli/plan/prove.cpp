@@ -4,6 +4,7 @@
 #include <mutex>
 #include <nlohmann/json.hpp>
 
+#include "base/words.h"
 #include "cli/output.h"
 #include "cli/plan/live.h"
 #include "cli/plan/rehearsal.h"
@@ -116,9 +117,10 @@ void show(const sim::Proof& proof, const Found& found, const ProveOptions& optio
           " events, " + console::format_count(found.states) + " states checked\n");
     if (const auto& example = found.counter_example) {
         print("it does not hold: with " + example->failed + ":\n  " + example->violation +
-              "\nto see it event by event:\n  jetway prove " + options.file + " --failures " +
-              std::to_string(options.failures) + " --seeds " + std::to_string(options.orders) +
-              " --replay " + std::to_string(example->number) + "\n");
+              "\nto see it event by event:\n  jetway prove " + base::shell_word(options.file) +
+              " --failures " + std::to_string(options.failures) + " --seeds " +
+              std::to_string(options.orders) + " --replay " + std::to_string(example->number) +
+              "\n");
         return;
     }
     print(

@@ -1,10 +1,12 @@
 #include "faces/console/text.h"
 
+#include <utf8proc.h>
+
 #include <algorithm>
 #include <array>
 #include <cstdio>
-#include <iterator>
 
+#include "base/hex.h"
 #include "envelope/json.h"
 
 namespace jetway::console {
@@ -12,26 +14,6 @@ namespace jetway::console {
 namespace {
 
 using base::CodePoint;
-
-struct Range {
-    char32_t first;
-    char32_t last;
-};
-
-// The common ranges of Unicode: enough to align names.
-constexpr Range combining[] = {{0x300, 0x36f},   {0x483, 0x489},   {0x591, 0x5bd},
-                               {0x200b, 0x200f}, {0x20d0, 0x20ff}, {0xfe00, 0xfe0f},
-                               {0xfe20, 0xfe2f}};
-constexpr Range wide[] = {{0x1100, 0x115f},   {0x2e80, 0x303e},   {0x3041, 0xa4cf},
-                          {0xac00, 0xd7a3},   {0xf900, 0xfaff},   {0xfe30, 0xfe6f},
-                          {0xff00, 0xff60},   {0xffe0, 0xffe6},   {0x1f300, 0x1f64f},
-                          {0x1f680, 0x1f6ff}, {0x1f900, 0x1f9ff}, {0x20000, 0x3fffd}};
-
-bool within(const Range* begin, const Range* end, char32_t value) {
-    return std::any_of(begin, end, [value](const Range& range) {
-        return value >= range.first && value <= range.last;
-    });
-}
 
 // Includes characters that reverse the direction of writing, because they can make a line say
 // something else.
@@ -66,7 +48,6 @@ std::string printable(std::string_view text) {
 
 std::string escaped(std::string_view text) {
     constexpr std::size_t longest = 160;
-    constexpr std::string_view digits = "0123456789abcdef";
     std::string result = "`";
     while (!text.empty()) {
         if (result.size() > longest) {
@@ -77,9 +58,8 @@ std::string escaped(std::string_view text) {
         if (one.size > 0 && !is_control(one.value)) {
             result += text.substr(0, size);
         } else {
-            for (const char c : text.substr(0, size)) {
-                const auto byte = static_cast<std::uint8_t>(c);
-                result += {'\\', 'x', digits[byte >> 4U], digits[byte & 0x0fU]};
+            for (const std::uint8_t& byte : base::as_bytes(text.substr(0, size))) {
+                result += "\\x" + base::to_hex({&byte, 1});
             }
         }
         text.remove_prefix(size);
@@ -88,21 +68,21 @@ std::string escaped(std::string_view text) {
 }
 
 std::string json_line(const envelope::Json& value) {
-    constexpr std::string_view digits = "0123456789abcdef";
-    const std::string text = envelope::write_json(value);
+    return printable_json(envelope::write_json(value));
+}
+
+std::string printable_json(std::string_view text) {
     std::string result;
     result.reserve(text.size() + 1);
     for (std::string_view rest = text; !rest.empty();) {
         const CodePoint one = base::first_code_point(rest);
-        if (is_control(one.value)) {
-            result += "\\u";
-            for (int shift = 12; shift >= 0; shift -= 4) {
-                result += digits[(one.value >> shift) & 0x0fU];
-            }
+        if (one.size > 0 && is_control(one.value)) {
+            result += "\\u" + base::to_hex(base::Bytes{static_cast<std::uint8_t>(one.value >> 8U),
+                                                       static_cast<std::uint8_t>(one.value)});
         } else {
             result += rest.substr(0, one.size);
         }
-        rest.remove_prefix(one.size);
+        rest.remove_prefix(std::max<std::size_t>(1, one.size));
     }
     return result;
 }
@@ -112,10 +92,10 @@ std::size_t width(std::string_view text) {
     while (!text.empty()) {
         const CodePoint one = base::first_code_point(text);
         text.remove_prefix(std::max<std::size_t>(1, one.size));
-        if (within(std::begin(combining), std::end(combining), one.value)) {
-            continue;
-        }
-        columns += within(std::begin(wide), std::end(wide), one.value) ? 2U : 1U;
+        columns += one.size == 0 || is_control(one.value)
+                       ? 1
+                       : static_cast<std::size_t>(
+                             utf8proc_charwidth(static_cast<utf8proc_int32_t>(one.value)));
     }
     return columns;
 }

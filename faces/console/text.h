@@ -21,6 +21,7 @@ std::string escaped(std::string_view text);
 
 // One line of JSON without its newline. Control characters are written as \u001b.
 std::string json_line(const envelope::Json& value);
+std::string printable_json(std::string_view text);
 
 using base::is_utf8;
 

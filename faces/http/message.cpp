@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/units.h"
+#include "base/utf8.h"
 #include "envelope/address.h"
 #include "envelope/cursor.h"
 #include "envelope/json.h"
@@ -261,7 +262,7 @@ base::Result<base::Bytes> from_http(const HttpHead& head, const std::string& bod
         }
         if (!json) {
             return base::Error{"failed", "the service's answer should be JSON: " +
-                                             field_text(json.error().detail)};
+                                             base::as_utf8(json.error().detail)};
         }
         envelope::append_json(data, *json);
     } else if (text && type.name.starts_with("text/")) {

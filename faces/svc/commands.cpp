@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <functional>
 #include <nlohmann/json.hpp>
+#include <span>
 #include <string>
 
+#include "base/words.h"
 #include "envelope/json.h"
 #include "faces/svc/lines.h"
 #include "protocols/ninep/errors.h"
@@ -35,15 +37,6 @@ Words words_of(std::string_view line) {
         line.remove_prefix(std::min(end + 1, line.size()));
     }
     return words;
-}
-
-// The words from `first` on, one blank between.
-std::string joined(const Words& words, std::size_t first) {
-    std::string text;
-    for (std::size_t i = first; i < words.size(); ++i) {
-        text += (text.empty() ? "" : " ") + std::string(words[i]);
-    }
-    return text;
 }
 
 ControlRequest set_policy(std::string_view service, std::string policy) {
@@ -99,8 +92,9 @@ base::Result<ControlRequest> read_command(std::string_view line, const Words& wo
     }
     const std::string expected = "expected `" + usage_of(*kind) + "`";
     if (kind->name == "policy") {  // a policy can be several words
-        return words.size() > 2 ? set_policy(words[1], joined(words, 2))
-                                : base::Result<ControlRequest>(refused_line(line, expected));
+        return words.size() > 2
+                   ? set_policy(words[1], base::joined(std::span(words).subspan(2), " "))
+                   : base::Result<ControlRequest>(refused_line(line, expected));
     }
     ControlRequest request{.name = std::string(kind->name)};
     auto next = kind->arguments.begin();
@@ -179,7 +173,7 @@ base::Result<std::vector<ControlRequest>> read_policies(std::string_view lines,
                 return refused_line(line, "expected `SERVICE POLICY`");
             }
             return set_policy(service.empty() ? words[0] : service,
-                              joined(words, service.empty() ? 1 : 0));
+                              base::joined(std::span(words).subspan(service.empty() ? 1 : 0), " "));
         });
 }
 

@@ -16,19 +16,8 @@ std::string from_windows_1252(std::string_view bytes) {
         0x2039, 0x0152, 0x008d, 0x017d, 0x008f, 0x0090, 0x2018, 0x2019, 0x201c, 0x201d, 0x2022,
         0x2013, 0x2014, 0x02dc, 0x2122, 0x0161, 0x203a, 0x0153, 0x009d, 0x017e, 0x0178};
     std::string text;
-    const auto add = [&text](unsigned byte) { text += static_cast<char>(byte); };
     for (const unsigned byte : base::as_bytes(bytes)) {
-        const unsigned code = byte >= 0x80 && byte < 0xa0 ? from_0x80[byte - 0x80] : byte;
-        if (code < 0x80) {
-            add(code);
-        } else if (code < 0x800) {
-            add(0xc0U | (code >> 6U));
-            add(0x80U | (code & 0x3fU));
-        } else {
-            add(0xe0U | (code >> 12U));
-            add(0x80U | ((code >> 6U) & 0x3fU));
-            add(0x80U | (code & 0x3fU));
-        }
+        base::append_code_point(text, byte >= 0x80 && byte < 0xa0 ? from_0x80[byte - 0x80] : byte);
     }
     return text;
 }
@@ -87,10 +76,6 @@ std::optional<std::string> to_utf8(std::string_view bytes, std::string_view char
         fits = std::all_of(view.begin(), view.end(), [](std::uint8_t byte) { return byte < 0x80; });
     }
     return fits ? std::optional<std::string>(bytes) : std::nullopt;
-}
-
-std::string field_text(std::string_view value) {
-    return base::is_utf8(base::as_bytes(value)) ? std::string(value) : from_windows_1252(value);
 }
 
 }  // namespace jetway::http

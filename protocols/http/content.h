@@ -29,7 +29,4 @@ bool is_compressed(const HttpHead& head);
 // sets it takes only ASCII. Returns nothing if it can't convert the bytes.
 std::optional<std::string> to_utf8(std::string_view bytes, std::string_view charset);
 
-// A field's value as UTF-8. If it isn't that already, it counts as ISO-8859-1.
-std::string field_text(std::string_view value);
-
 }  // namespace jetway::http

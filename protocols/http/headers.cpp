@@ -5,6 +5,7 @@
 #include <set>
 #include <vector>
 
+#include "base/utf8.h"
 #include "envelope/cursor.h"
 #include "envelope/packer.h"
 #include "protocols/http/content.h"
@@ -77,7 +78,7 @@ base::Bytes headers_of(const HttpHead& head, FieldNames dropped) {
         if (!all.empty()) {
             all += name == "set-cookie" ? "\n" : ", ";
         }
-        all += field_text(value);
+        all += base::as_utf8(value);
     }
     base::Bytes headers;
     if (!joined.empty()) {

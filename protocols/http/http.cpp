@@ -108,7 +108,7 @@ void HttpSession::read(base::Instant now) {
         const std::size_t used =
             parser.feed(base::as_text(base::ByteView(input_).subspan(at, some)));
         at += used;
-        parser.taken += parser.begun ? used : 0;
+        parser.taken += used;
         if (parser.begun && state_ == State::idle) {
             state_ = State::reading;
             since_ = now;

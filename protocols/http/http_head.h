@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/spelling.h"
 
 namespace jetway::http {
 
@@ -72,7 +73,7 @@ std::string_view trimmed(std::string_view text);
 
 // For ASCII letters only.
 char lower(char c);
-std::string lower_case(std::string_view text);
+using base::lower_case;
 bool equal_ignoring_case(std::string_view one, std::string_view other);
 
 }  // namespace jetway::http

@@ -1,18 +1,11 @@
 #include "protocols/http/query.h"
 
 #include <algorithm>
+#include <charconv>
 
 namespace jetway::http {
 
 namespace {
-
-int hexadecimal(char c) {
-    if (c >= '0' && c <= '9') {
-        return c - '0';
-    }
-    const char small = static_cast<char>(c | 0x20);
-    return small >= 'a' && small <= 'f' ? small - 'a' + 10 : -1;
-}
 
 // `+` is a blank only in arguments.
 bool decode(std::string_view text, bool of_args, std::string& into) {
@@ -21,10 +14,12 @@ bool decode(std::string_view text, bool of_args, std::string& into) {
             into += of_args && text[i] == '+' ? ' ' : text[i];
             continue;
         }
-        if (i + 2 >= text.size() || hexadecimal(text[i + 1]) < 0 || hexadecimal(text[i + 2]) < 0) {
+        std::uint8_t byte = 0;
+        if (i + 2 >= text.size() ||
+            std::from_chars(&text[i + 1], &text[i + 1] + 2, byte, 16).ptr != &text[i + 1] + 2) {
             return false;
         }
-        into += static_cast<char>(hexadecimal(text[i + 1]) * 16 + hexadecimal(text[i + 2]));
+        into += static_cast<char>(byte);
         i += 2;
     }
     return true;

@@ -316,14 +316,6 @@ base::Bytes write_answer(const Query& query, const Answer& answer, std::size_t l
     return std::move(out);
 }
 
-std::string lower_case(std::string_view name) {
-    std::string lower(name);
-    for (char& one : lower) {
-        one = one >= 'A' && one <= 'Z' ? static_cast<char>(one - 'A' + 'a') : one;
-    }
-    return lower;
-}
-
 bool is_subdomain(std::string_view name, std::string_view parent) {
     return name.size() > parent.size() && name.ends_with(parent) &&
            name[name.size() - parent.size() - 1] == '.';

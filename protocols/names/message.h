@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "base/spelling.h"
 
 namespace jetway::names {
 
@@ -89,7 +90,7 @@ std::optional<ReplyHeader> read_reply(base::ByteView message, const Query& query
 void address_reply(base::Bytes& message, const Query& query);
 
 // Names compare without the case of ASCII letters (RFC 4343).
-std::string lower_case(std::string_view name);
+using base::lower_case;
 // True if `name` is `parent` with one or more labels before it.
 bool is_subdomain(std::string_view name, std::string_view parent);
 

@@ -6,7 +6,7 @@
 namespace jetway::router {
 
 struct ClientFlows {
-    bool is_on = false;  // both HELLOs have `flows`
+    bool is_on = false;         // both HELLOs have `flows`
     bool has_outcomes = false;  // the client's also has `outcomes`
     std::uint64_t earlier =
         0;  // envelopes that the earlier connections of its session have brought

@@ -24,7 +24,7 @@ struct StreamCaller {
     std::string named{};        // see StreamTarget
     // The program, if its listener's rules apply for as long as the stream lasts.
     std::shared_ptr<const Arrival> client{};
-    bool is_query = false;  // see router/table/queries.h
+    bool is_query = false;           // see router/table/queries.h
     bool has_watched_rules = false;  // the daemon refuses its requests if a rule matches them
 
     friend bool operator==(const StreamCaller&, const StreamCaller&) = default;

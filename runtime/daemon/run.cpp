@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <optional>
 
+#include "base/words.h"
 #include "runtime/daemon/certificates/certificates.h"
 #include "runtime/daemon/log.h"
 #include "runtime/daemon/sandbox.h"
@@ -301,9 +302,10 @@ int run(const RunOptions& options) {
             log_warnings(log, std::exchange(remarks.warnings, {}), options.file, loop.now());
         } else if (number == SIGURG) {  // from jetway.service
             server->reload_refused();
-            server->report({Level::error,
-                            "reload refused, nothing changed",
-                            {{"why", "`jetway check " + options.file + "` has failed"}}});
+            server->report(
+                {Level::error,
+                 "reload refused, nothing changed",
+                 {{"why", "`jetway check " + base::shell_word(options.file) + "` has failed"}}});
         } else if (companion) {
             companion->on_stop_signal();
         } else {

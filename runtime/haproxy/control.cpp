@@ -4,11 +4,11 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <numeric>
 #include <optional>
 #include <sstream>
 #include <utility>
 
+#include "base/words.h"
 #include "router/services/words.h"
 #include "runtime/haproxy/server_sync.h"
 #include "runtime/haproxy/stop.h"
@@ -24,10 +24,6 @@ constexpr base::Duration between_looks = std::chrono::milliseconds(20);
 constexpr std::size_t longest_file = std::size_t{64} << 20U;
 constexpr std::size_t longest_command = 14'000;  // HAProxy says nothing to one beyond its buffer
 constexpr unsigned private_file = 0600;
-
-std::string joined(const std::vector<std::string>& lines) {
-    return std::accumulate(lines.begin(), lines.end(), std::string());
-}
 
 // `stats` is HAProxy's CSV for the backends. Its fifth column counts the requests in flight.
 bool lists_requests(std::string_view stats) {
@@ -81,10 +77,11 @@ void Control::apply(ingress::HaproxyConfig config, Done on_done) {
     }
     last_words_.clear();
     base::Result<void> written;
-    for (const auto& [file, text] : {std::pair(folder_.map(), joined(config_.map)),
-                                     std::pair(folder_.server_map(), joined(config_.server_map)),
-                                     std::pair(folder_.server_state(), failing_servers({})),
-                                     std::pair(folder_.config(), config_.text)}) {
+    for (const auto& [file, text] :
+         {std::pair(folder_.map(), base::joined(config_.map, "")),
+          std::pair(folder_.server_map(), base::joined(config_.server_map, "")),
+          std::pair(folder_.server_state(), failing_servers({})),
+          std::pair(folder_.config(), config_.text)}) {
         const base::Result<std::string> present = io::read_file(file, longest_file);
         if (written && (!present || *present != text)) {
             written = io::write_file(file, text, private_file, io::Durable::no);
@@ -156,8 +153,9 @@ void Control::test_ring(std::size_t layout) {
             is_ring_tested_ = true;
             ring_ = ingress::ring_layouts.at(layout);
             config_.server_map.back() = ingress::ring_entry(ring_);
-            const base::Result<void> written = io::write_file(
-                folder_.server_map(), joined(config_.server_map), private_file, io::Durable::no);
+            const base::Result<void> written =
+                io::write_file(folder_.server_map(), base::joined(config_.server_map, ""),
+                               private_file, io::Durable::no);
             written ? swap() : finish(written.error());
         });
 }

@@ -4,6 +4,7 @@ find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 find_package(nlohmann_json REQUIRED)
 find_package(CLI11 REQUIRED)
+find_path(UTFCPP_HEADERS utf8.h PATHS /usr/include/utf8cpp NO_CMAKE_FIND_ROOT_PATH PATH_SUFFIXES utf8cpp REQUIRED)
 
 set(links_archives "$<OR:$<BOOL:${JETWAY_STATIC}>,$<BOOL:$<TARGET_PROPERTY:JETWAY_STATIC>>>")
 
@@ -31,7 +32,7 @@ function(jetway_library name)
   target_link_libraries(library::${name} INTERFACE "$<IF:${links_archives},${archives},${${name}_LINK_LIBRARIES}>")
 endfunction()
 
-foreach(name libcrypto libssl libcares libuv yaml-cpp libedit)
+foreach(name libcrypto libssl libcares libuv yaml-cpp libedit libutf8proc)
   jetway_library(${name})
 endforeach()
 

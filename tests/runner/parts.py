@@ -38,7 +38,7 @@ JOINED_SUITES = {
 
 
 # The oldest and the newest Python, and the ways to configure asyncio: see tests/system/pythons/runtime.py.
-PYTHON_RUNTIMES = ("3.9", "3.9+uvloop", "3.14+eager+debug", "3.14+uvloop+eager", "3.15")
+PYTHON_RUNTIMES = ("3.9", "3.9+uvloop", "3.14+eager+debug", "3.14+uvloop+eager", "3.14t", "3.15")
 
 
 def is_long_run():

@@ -33,7 +33,7 @@ LEFT_TO_CI = [
     *files("ninep", "ctl replicas"),
     *files("programs", "http_rules ingress pipeline programs resolvers restarts sites web_page"),
     *files("faults", "agent_stops bad_wire crowd direct_nat discovery farm_outages outages"),
-    *files("clients", "cpp install js restarts types"),
+    *files("clients", "cpp install js restarts runtimes types"),
     "conformance of blocking Python, *",
     "clients/js/test/package.test.js",
     "conformance of *, mock router",

@@ -3,7 +3,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { connect } from "node:net";
+import { connect, isIP } from "node:net";
 import { hostname } from "node:os";
 import { performance } from "node:perf_hooks";
 import { connect as connectTls, type ConnectionOptions } from "node:tls";
@@ -13,6 +13,7 @@ import { onExit } from "./exit.js";
 import { findRouter, routerFolder } from "./find_router.js";
 import { onSignal } from "./signals.js";
 import { overSocket } from "./socket.js";
+import { overTcp } from "./tcp.js";
 import { keepTraceIn, type Trace } from "./trace.js";
 import type { Listener, Platform, Transport } from "./transport.js";
 import { connectWebSocket } from "./websocket.js";
@@ -65,16 +66,16 @@ class Node implements Platform {
     }
     this.network = true;
     const url = parse(address);
-    const where = { host: url.hostname.replace(/^\[|\]$/g, ""), port: Number(url.port) };
-    if (url.protocol === "tcp:") {
-      this.#connect = (listener) => overSocket(connect(where), "connect", listener);
-    } else if (url.protocol === "tls:") {
-      const tls = tlsOptions(options);
-      this.#connect = (listener) => overSocket(connectTls({ ...where, ...tls }), "secureConnect", listener);
-    } else {
-      const tls = url.protocol === "wss:" ? tlsOptions(options) : {};
-      this.#connect = (listener) => connectWebSocket(url, tls, listener);
-    }
+    const host = url.hostname.replace(/^\[|\]$/g, "");
+    const isSecure = url.protocol === "tls:" || url.protocol === "wss:";
+    const port = Number(url.port || (isSecure ? 443 : 80));
+    const isNamed = url.protocol === "wss:" && isIP(host) === 0; // a proxy may choose its site by that name
+    const tls = isSecure && { host, ...(isNamed && { servername: host }), ...tlsOptions(options) };
+    this.#connect = (listener) => overTcp(host, port, listener, (plain) => {
+      const socket = tls ? connectTls({ ...tls, socket: plain }) : plain;
+      return url.protocol.startsWith("ws") ? connectWebSocket(url, socket, listener)
+        : overSocket(socket, tls ? "secureConnect" : undefined, listener);
+    });
   }
 
   connect(listener: Listener): Transport {
@@ -104,9 +105,11 @@ function isPath(address: string): boolean {
 
 function parse(address: string): URL {
   const text = address.includes("://") ? address : `tcp://${address}`;
-  const url = URL.canParse(text) ? new URL(text) : undefined;
-  const known = url !== undefined && ["tcp:", "tls:", "ws:", "wss:"].includes(url.protocol) && url.hostname !== "";
-  if (!known || (url.port === "" && !url.protocol.startsWith("ws"))) {
+  let url: URL | undefined;
+  try {
+    url = new URL(text);
+  } catch {} // the error below says more
+  if (!url?.hostname || !["tcp:", "tls:", "ws:", "wss:"].includes(url.protocol) || (url.port === "" && !url.protocol.startsWith("ws"))) {
     throw new TypeError(`"${address}" is no address of a router. Write the path of its socket, tcp://host:port, ` +
       "tls://host:port, ws://host:port/path or wss://host:port/path");
   }

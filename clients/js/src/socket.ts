@@ -1,13 +1,14 @@
+import { statSync } from "node:fs";
 import type { Socket } from "node:net";
 
 import type { Listener, Transport } from "./transport.js";
 
 const LAST_INPUT = 5000; // ms of silence after a write has failed
 
-/** A connection of Node that carries frames as they are. `opens` is its event for being open. */
-export function overSocket(socket: Socket, opens: "connect" | "secureConnect", listener: Listener): Transport {
+/** A connection of Node that carries frames as they are. `opens` is its event for being open, unless it is open already. */
+export function overSocket(socket: Socket, opens: "connect" | "secureConnect" | undefined, listener: Listener): Transport {
   socket.setNoDelay();
-  socket.once(opens, () => listener.opened());
+  opens ? socket.once(opens, () => listener.opened()) : process.nextTick(() => socket.destroyed || listener.opened());
   socket.on("data", (bytes) => listener.received(plain(bytes)));
   whenLost(socket, (why) => listener.lost(why));
   return {
@@ -55,8 +56,20 @@ function pause(socket: Socket, wanted: boolean): void {
   }
 }
 
-export function explain(error: NodeJS.ErrnoException): string {
-  const { code = "", message } = error;
+// A socket that has no name any more, but is found, is a mount of that one file.
+function isReplacedMount(path: string): boolean {
+  try {
+    return statSync(path).nlink === 0;
+  } catch {
+    return false;
+  }
+}
+
+export function explain(error: NodeJS.ErrnoException & { address?: string }): string {
+  const { code = "", message, address = "" } = error;
+  if (code === "ECONNREFUSED" && isReplacedMount(address)) {
+    return "this is a mount of a socket that a restart of the router has replaced. Mount its folder instead";
+  }
   if (code === "ENOENT" || code === "ECONNREFUSED") {
     return "it isn't running";
   }

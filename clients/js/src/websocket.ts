@@ -1,10 +1,8 @@
 // A WebSocket client for Node (RFC 6455): Node 20 has none, and those of later versions can't pause.
 
 import { createHash, randomBytes } from "node:crypto";
-import { request as requestHttp } from "node:http";
-import { request as requestHttps } from "node:https";
+import { request } from "node:http";
 import type { Socket } from "node:net";
-import type { ConnectionOptions } from "node:tls";
 
 import { join } from "./frames.js";
 import { explain, plain, whenLost, writeAndRead } from "./socket.js";
@@ -15,16 +13,16 @@ const [FINAL, MASKED] = [0x80, 0x80] as const; // bits of the first and the seco
 const NORMAL = new Uint8Array([1000 >> 8, 1000 & 0xff]); // the code for CLOSE
 const LONGEST_REFUSAL = 300;
 
-/** Connects to a ws:// or wss:// address. */
-export function connectWebSocket(url: URL, tls: ConnectionOptions, listener: Listener): Transport {
+/** Opens a ws:// or wss:// address on a connection to it. */
+export function connectWebSocket(url: URL, connection: Socket, listener: Listener): Transport {
   const key = randomBytes(16).toString("base64");
   const accept = createHash("sha1").update(`${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`).digest("base64");
   let socket: Socket | undefined;
   let carrier: ReturnType<typeof writeAndRead> | undefined;
-  const asked = (url.protocol === "wss:" ? requestHttps : requestHttp)(url.href.replace(/^ws/, "http"), {
-    ...tls,
-    agent: false,
+  const asked = request(url.href.replace(/^wss?/, "http"), {
+    createConnection: () => connection,
     headers: {
+      Host: url.host,
       Connection: "Upgrade",
       Upgrade: "websocket",
       "Sec-WebSocket-Key": key,

@@ -9,7 +9,7 @@ import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
-import { Program, Router } from "./mesh.js";
+import { JETWAY, Program, Router } from "./mesh.js";
 
 const run = promisify(execFile);
 const ours = fileURLToPath(new URL("..", import.meta.url));
@@ -65,6 +65,21 @@ for (const [name, settings] of Object.entries({
     assert.equal(stdout, "");
   });
 }
+
+test("a loader without ES modules can require it", async () => {
+  const flags = process.allowedNodeEnvironmentFlags.has("--no-experimental-require-module") ? ["--no-experimental-require-module"] : [];
+  const program = 'console.log(require("jetway-client").createClient.name, require("jetway-client/testing").startRouter.name)';
+  const { stdout } = await run(process.execPath, [...flags, "--input-type=commonjs", "-e", program], { cwd: folder });
+  assert.equal(stdout, "createClient startRouter\n");
+});
+
+test("the guide's test of a service passes", async () => {
+  const [, program] = readFileSync(join(ours, "README.md"), "utf8").match(/## Test a service.*?```js\n(.*?)```/s);
+  writeFileSync(join(folder, "adder.test.js"), program);
+  const { NODE_TEST_CONTEXT: _, ...env } = process.env;
+  const { stdout } = await run(process.execPath, ["adder.test.js"], { cwd: folder, env: { ...env, JETWAY } });
+  assert.match(stdout, /pass 1/);
+});
 
 test("it needs no other package", () => {
   const { dependencies } = JSON.parse(readFileSync(join(folder, "node_modules/jetway-client/package.json")));

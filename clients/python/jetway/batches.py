@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-import msgpack
-
 from .messages import AFTER_LENGTH, DATA_KEY, ENVELOPE, HEADER, JetwayError, not_run
+from .values import new_packer, unsendable
 
 BYTES_MAX = 1 << 20  # a HOLD can't stop a batch that is being written
 
@@ -32,7 +31,7 @@ def pack_batch(destination: str, items: Iterable[Any], headers: dict[str, str]) 
     """Raises TypeError if an item can't be sent, or JetwayError `too-large`. Any thread may call it."""
     if isinstance(items, (str, bytes, bytearray, memoryview, Mapping)):
         raise TypeError(f"send_many() takes a list with an item for each message, not {type(items).__name__}")
-    pack = msgpack.Packer(datetime=True).pack
+    pack = new_packer()
     fields: dict[str, Any] = {"destination": destination}
     if headers:
         fields["headers"] = dict(headers)
@@ -40,7 +39,11 @@ def pack_batch(destination: str, items: Iterable[Any], headers: dict[str, str]) 
     head = bytes((head[0] + 1,)) + head[1:] + DATA_KEY
     packed: list[bytes] = []
     room, overhead = BYTES_MAX, HEADER.size + len(head)
-    for item in map(pack, items):
+    for value in items:
+        try:
+            item = pack(value)
+        except ValueError as error:
+            raise unsendable(error) from None
         room -= overhead + len(item)
         if room < 0:
             raise not_run(JetwayError("too-large", f"send_many() takes at most {BYTES_MAX} bytes, and only "

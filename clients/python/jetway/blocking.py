@@ -13,6 +13,7 @@ import os
 import ssl
 import threading
 import time
+import weakref
 from collections import deque
 from types import TracebackType
 from typing import Any, Callable, Deque, Dict, Generator, Iterable, Iterator, List, Optional, Sequence, Tuple, Type
@@ -21,7 +22,7 @@ from . import client as _asyncio
 from . import forks, greenlets, maps, pubsub, streams, subscriber, trace
 from .batches import pack_batch
 from .defaults import CAPABILITIES, WEIGHT
-from .engine import Engine
+from .engine import Engine, released
 from .lending import Lending
 from .map_rule import LOSSES_MAX, MapRule
 from .messages import not_run
@@ -34,6 +35,8 @@ from .signals import Listener
 __all__ = ["Client", "Envelope", "JetwayError", "Reply"]
 
 LAST_REPORT_TIMEOUT = 0.5  # seconds that an exit without close() waits for the socket
+
+_mark = forks.mark
 
 Message = subscriber.Message
 Subscription = pubsub.BlockingSubscription
@@ -53,7 +56,7 @@ class Client:
         self._client = _asyncio.Client(router, token=token, tls=tls, tls_name=tls_name, timeout=timeout,
                                        on_connect=on_connect, on_error=on_error, shutdown_timeout=shutdown_timeout)
         self._reset()
-        _asyncio.clients.add(self)
+        forks.clients.add(self)
 
     def _reset(self) -> None:
         self._lock = threading.Lock()       # only for the start: a signal handler may make a call at any time
@@ -85,8 +88,12 @@ class Client:
         With `tracebacks`, the caller of a handler that raises gets this host's name and the end of the traceback.
         """
         _flush_at_exit_of(os.getpid())
-        self._call(lambda engine, waiter: engine.serve(name, handler, concurrency, weight, version, capabilities,
-                                                       timeout, waiter, tracebacks=tracebacks))
+
+        def begin(engine: Engine, waiter: Any) -> Call:
+            engine.owner = self
+            return engine.serve(name, handler, concurrency, weight, version, capabilities, timeout, waiter,
+                                tracebacks=tracebacks)
+        self._call(begin)
 
     def request(self, destination: str, data: Any = None, *, headers: Optional[Dict[str, str]] = None,
                 timeout: Optional[float] = None) -> Envelope:
@@ -101,7 +108,7 @@ class Client:
         The handler gets `parts` in `envelope.parts`: an iterable, a binary file, or bytes of any length.
         `timeout` is for the handler to begin. Leaving the loop early cancels the call, and so does close().
         """
-        if self._thread is None:
+        if self._thread is None or not _mark[0]:
             self._start()
         loop = self._loop
         if loop is None:
@@ -173,6 +180,8 @@ class Client:
         While there is no router, the client keeps the newest 8 MiB for the next one.
         """
         name, message = checked_name(topic), publication_of(topic, data)
+        if not _mark[0]:
+            forks.notice()
         engine = self._client._engine
         if engine is not None and (batch := engine.core.topics.outbox.batch).try_add(name, message, time.monotonic()):
             if not batch.is_announced:
@@ -200,6 +209,7 @@ class Client:
         With `handled`, it also waits until handlers have finished all that was sent. It then raises the error of the
         first message that has failed since the last such flush, also by its handler's exception.
         """
+        forks.notice()
         seconds = self._client.timeout if timeout is None else timeout
         deadline, engine = time.monotonic() + seconds, self._client._engine
         if not handled or (engine is not None and engine.core.topics.is_used):
@@ -222,8 +232,11 @@ class Client:
         timeout = FOREVER if wait_for_router and not self._client.closed else self._client.timeout
         subscription = Subscription(state, self._call, timeout)
         if callback is not None:
-            start = functools.partial(pubsub.start_delivery, subscriber=state, callback=callback)
-            self._on_thread(lambda: start(self._client.engine()))
+            def start() -> None:
+                engine = self._client.engine()
+                engine.owner = self
+                pubsub.start_delivery(engine, state, callback)
+            self._on_thread(start)
         return subscription
 
     def run(self) -> None:
@@ -250,6 +263,7 @@ class Client:
         come for 30 s. It then raises the first failure that neither `on_error` nor a flush has taken.
         After run(), or during another exception, it does neither.
         """
+        forks.notice()
         if self._thread is None:
             self._client.begin_close(timeout)
         else:
@@ -291,7 +305,7 @@ class Client:
     def _call_directly(self, kind: str, fields: Dict[str, Any], data: Any, headers: Optional[Dict[str, str]],
                        seconds: float, begin: Callable[[Engine, Any], Call]) -> Any:
         """Makes a call on this thread if the socket is lent, and else as _call() does."""
-        lease = self._lending.for_callers if self._lending is not None else None
+        lease = self._lending.for_callers if self._lending is not None and _mark[0] else None
         if lease is None or not 0 < seconds < 1e6 or threading.current_thread() is self._thread:
             return self._call(begin)
         if headers:
@@ -315,7 +329,7 @@ class Client:
 
     def _call(self, begin: Callable[[Engine, Any], Call]) -> Any:
         """Begins a call on the client's thread, and waits for its end."""
-        thread = self._thread or self._start()
+        thread = self._thread if self._thread is not None and _mark[0] else self._start()
         if threading.current_thread() is thread:
             raise RuntimeError("an `async def` handler can't wait for this client: write it as a plain `def`")
         waiter = _Waiter()
@@ -373,38 +387,52 @@ class Client:
 
     def _start(self) -> threading.Thread:
         """Starts the thread, if it doesn't run yet."""
+        forks.notice()
         with self._lock:
             if self._thread is None:
                 if self._client.closed:
                     raise not_run(JetwayError("closed", "this client was closed"))
                 self._loop = asyncio.new_event_loop()
-                self._thread = forks.DaemonThread(target=self._run, args=(self._loop,), name="jetway", daemon=True)
+                self._thread = forks.DaemonThread(target=_run, args=(weakref.ref(self), self._loop), name="jetway",
+                                                  daemon=True)
                 self._thread.start()
             return self._thread
 
-    def _run(self, loop: asyncio.AbstractEventLoop) -> None:
-        async def live() -> None:
-            engine = self._client.engine()
-            self._lending = engine.lending = Lending(engine)
-            await engine.ended
-            self._loop = None
-            for delivery in engine.deliveries:  # the shutdown has given up their callbacks
-                delivery.cancel()
-            await asyncio.sleep(0)  # calls that came just before find out that the client is closed
-        self._can_join = not greenlets.isolate_event_loop()
-        asyncio.set_event_loop(loop)
-        try:
-            living = loop.create_task(live())
-            while not living.done():
-                try:
-                    loop.run_until_complete(living)
-                except (SystemExit, KeyboardInterrupt):  # from a callback: calls that wait must still end
-                    self._on_thread(lambda: self._client.begin_close(CLOSE_TIMEOUT))
-        finally:
-            self._loop = None
-            self._loop_ended.set()
-            loop.close()
-            self._refuse_calls()
+    def _begin_living(self) -> Engine:
+        engine = self._client.engine()
+        self._lending = engine.lending = Lending(engine)
+        return engine
+
+
+def _run(client: weakref.ref[Client], loop: asyncio.AbstractEventLoop) -> None:
+    """The client's thread. It doesn't keep the client, which closes when the program drops it."""
+    def tell(function: Callable[[Client], Any]) -> Any:
+        return None if (alive := client()) is None else function(alive)
+
+    async def live() -> None:
+        if (engine := tell(Client._begin_living)) is None:
+            return
+        await engine.ended
+        tell(lambda one: setattr(one, "_loop", None))
+        for delivery in engine.deliveries:  # the shutdown has given up their callbacks
+            delivery.cancel()
+        await asyncio.sleep(0)  # calls that came just before find out that the client is closed
+        await asyncio.sleep(0)  # and the deliveries end the tasks of their callbacks
+    can_join = not greenlets.isolate_event_loop()
+    tell(lambda one: setattr(one, "_can_join", can_join))
+    asyncio.set_event_loop(loop)
+    try:
+        living = loop.create_task(live())
+        while not living.done():
+            try:
+                loop.run_until_complete(living)
+            except (SystemExit, KeyboardInterrupt):  # from a callback: calls that wait must still end
+                tell(lambda one: one._on_thread(lambda: one._client.begin_close(CLOSE_TIMEOUT)))
+    finally:
+        tell(lambda one: setattr(one, "_loop", None))
+        tell(lambda one: one._loop_ended.set())
+        loop.close()
+        tell(Client._refuse_calls)
 
 
 def _report_progress(engine: Engine, waiter: Any) -> Call:
@@ -415,7 +443,7 @@ def _report_progress(engine: Engine, waiter: Any) -> Call:
 @functools.cache  # once for each process
 def _flush_at_exit_of(process: int) -> None:
     def flush_all() -> None:
-        for client in list(_asyncio.clients) if os.getpid() == process else ():
+        for client in list(forks.clients) if os.getpid() == process else ():
             engine = client._client._engine if isinstance(client, Client) else None
             if engine is not None and engine.core.address and engine.core.services:
                 with contextlib.suppress(JetwayError):
@@ -425,6 +453,10 @@ def _flush_at_exit_of(process: int) -> None:
                     Client.flush(client)
             except JetwayError as error:
                 pubsub.log_failed_flush(error)
+        deadline = time.monotonic() + LAST_REPORT_TIMEOUT * 10
+        for engine in list(released) if os.getpid() == process else ():  # they flush as they close
+            while engine.core.topics.needs_flush and engine.loop.is_running() and time.monotonic() < deadline:
+                time.sleep(0.005)
     pubsub.call_at_exit(flush_all)
 
 

@@ -6,12 +6,12 @@ import asyncio
 import copy
 import logging
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable, Coroutine
 from typing import Any
 
 from .connection import Failed
 from .messages import JetwayError
-from .tasks import start_task
+from .tasks import outlast, start_task
 from .unsettled import Failures
 
 MOST_CALLBACKS = 1000   # that wait
@@ -21,7 +21,7 @@ LAST_CALLBACKS = 1.0    # seconds that on_error has for what is lost at the end
 class Callbacks:
     """A `function` is one that the engine can `run`, or None if the program has given none."""
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, run: Callable[[Any, Any], Awaitable[Any]],
+    def __init__(self, loop: asyncio.AbstractEventLoop, run: Callable[[Any, Any], Coroutine[Any, Any, Any]],
                  log: Callable[..., None], on_idle: Callable[[], None]) -> None:
         self._loop, self._run, self._log, self._on_idle = loop, run, log, on_idle
         self.is_telling = False         # on_error has not had all failed messages
@@ -29,6 +29,7 @@ class Callbacks:
         self._waiting: deque[list[Any]] = deque()  # a function, its argument, and how often to call it
         self._failures = Failures()     # while it has any, it is an argument in `_waiting`
         self._task: asyncio.Task[None] | None = None
+        self._call: asyncio.Task[Any] | None = None  # each has a task of its own, as a handler has
 
     def add(self, function: Any, argument: Any) -> None:
         if function is None:
@@ -67,7 +68,7 @@ class Callbacks:
         return error or (self._failures.take() if self._failures else None)
 
     def is_current(self) -> bool:
-        return asyncio.current_task() is self._task
+        return asyncio.current_task() is self._call
 
     def _start(self) -> None:
         if self._task is None or self._task.done():
@@ -83,9 +84,9 @@ class Callbacks:
                 argument = self._failures.take()
                 if self._failures:
                     self._waiting.append([function, self._failures, 1])
-            try:
-                await self._run(function, argument)
-            except Exception as error:
+            call = self._call = start_task(self._loop, self._run(function, argument))
+            await outlast(call)
+            if (error := asyncio.CancelledError() if call.cancelled() else call.exception()) is not None:
                 name = getattr(function.function, "__name__", "a callback")
                 self._log(logging.ERROR, f"callback {name}", f"{name} raised {type(error).__name__}", error)
                 self._untaken = self._untaken or (argument if is_failure else None)

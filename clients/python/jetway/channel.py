@@ -9,6 +9,7 @@ from typing import Any, cast
 
 import msgpack
 
+from . import values
 from .messages import (AFTER_LENGTH, DATA, END, GOODBYE, HEADER, HELLO, VALUE, FrameReader, JetwayError, error_fields,
                        frame, unpack)
 
@@ -72,7 +73,7 @@ class Channel(asyncio.BaseProtocol):  # uvloop would never use the get_buffer() 
             for at in range(0, len(view), step):
                 await self._write_part(DATA, view[at : at + step])
             return
-        packed = msgpack.packb(part, datetime=True)
+        packed = values.packed(part)
         if len(packed) > PART_SIZE_MAX:
             raise JetwayError("failed", f"a part has {len(packed)} bytes. Only bytes can be longer than 8 MiB")
         await self._write_part(VALUE, packed)

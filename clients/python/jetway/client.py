@@ -6,13 +6,14 @@ import asyncio
 import functools
 import os
 import ssl
+import sys
 import time
 import weakref
 from types import TracebackType
 from typing import (TYPE_CHECKING, Any, AsyncGenerator, AsyncIterable, Callable, Dict, Iterable, List, Optional,
                     Sequence, Type, TypeVar)
 
-from . import map_worker, maps, pubsub, streams, trace
+from . import forks, map_worker, maps, pubsub, streams, trace
 from .batches import pack_batch
 from .defaults import CAPABILITIES, WEIGHT
 from .engine import Engine
@@ -30,13 +31,14 @@ from .tasks import start_task
 Handler = Callable[[Envelope], Any]
 Headers = Dict[str, str]
 _Self = TypeVar("_Self", bound="Client")
+_mark = forks.mark
 
 
 class Client:
     """A connection to the mesh that looks after itself.
 
-    It connects at the first call, and again whenever the connection breaks. It belongs to the loop that first used
-    it. `router` is `unix:///path`, `/path`, `tcp://host:port` or `tls://host:port`. Without it, the client uses
+    It connects at the first call, and again whenever the connection breaks. Each event loop and each process gets a
+    connection of its own. `router` is `unix:///path`, `/path`, `tcp://host:port` or `tls://host:port`. Without it, the client uses
     $JETWAY_SOCKET, or this machine's router. `timeout` is for calls that name none, in seconds.
 
     `tls` is an ssl.SSLContext, and `tls_name` the name in the router's certificate, if that isn't the host.
@@ -55,9 +57,16 @@ class Client:
         self._ending = Shutdown(FOREVER if shutdown_timeout is None else shutdown_timeout)
         token = os.environ.get("JETWAY_TOKEN", "") if token is None else token
         self._options = (named_router(router), token, tls, tls_name, on_connect, on_error)
-        self._engine: Optional[Engine] = None
+        self._engine: Optional[Engine] = None  # the one that was used last
+        self._engines: Dict[asyncio.AbstractEventLoop, Engine] = {}
         self.closed = False
-        clients.add(self)
+        forks.notice()
+        forks.clients.add(self)
+
+    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:
+        if not getattr(self, "closed", True) and not is_finalizing():
+            for engine in self._engines.values():
+                engine.release()
 
     @functools.cached_property  # a program may have an attribute of its own with this name
     def stopping(self) -> Latch:
@@ -67,6 +76,7 @@ class Client:
     @property
     def address(self) -> str:
         """This connection's own address. Empty while there is no connection."""
+        forks.notice()
         return self._engine.core.address if self._engine and not self.closed else ""
 
     async def serve(self, name: str, handler: Handler, *, concurrency: int = 1, weight: int = WEIGHT,
@@ -81,6 +91,7 @@ class Client:
         With `tracebacks`, the caller of a handler that raises gets this host's name and the end of the traceback.
         """
         engine = self.engine()
+        engine.owner = self
         waiter = engine.loop.create_future()
         await self._end(engine.serve(name, handler, concurrency, weight, version, capabilities, timeout, waiter,
                                      interrupt, tracebacks), waiter)
@@ -103,8 +114,8 @@ class Client:
         The handler gets `parts` in `envelope.parts`: an iterable, a binary file, or bytes of any length.
         `timeout` is for the handler to begin. Leaving the loop early cancels the call, and so does aclose().
         """
-        return streams.call(self.engine(), destination, data, parts, trace.outgoing(headers),
-                            self.timeout if timeout is None else timeout)
+        return self._lasting_for(streams.call(self.engine(), destination, data, parts, trace.outgoing(headers),
+                                              self.timeout if timeout is None else timeout))
 
     def map(self, destination: str, items: Iterable[Any] | AsyncIterable[Any], *, ordered: bool = True,
             return_errors: bool = False, window: int = maps.WINDOW, headers: Optional[Dict[str, str]] = None,
@@ -119,9 +130,9 @@ class Client:
         An item fails with `link-lost` when it has lost `max_losses` workers.
         Other workers take over the failed items of a worker whose last five items have failed.
         """
-        return maps.run(self.engine(), maps.Window(items, ordered, return_errors, window),
-                        maps.checked_service(destination), trace.outgoing(headers), timeout,
-                        MapRule(retries, max_losses, avoids_failing=avoid_failing))
+        return self._lasting_for(maps.run(self.engine(), maps.Window(items, ordered, return_errors, window),
+                                          maps.checked_service(destination), trace.outgoing(headers), timeout,
+                                          MapRule(retries, max_losses, avoids_failing=avoid_failing)))
 
     async def request_all(self, destination: str, data: Any = None, *, headers: Optional[Headers] = None,
                           timeout: Optional[float] = None) -> List[Envelope]:
@@ -231,8 +242,9 @@ class Client:
         engine.core.topics.subscribe(subscriber, time.monotonic())
         engine.proceed()
         if callback is not None:
+            engine.owner = self
             pubsub.start_delivery(engine, subscriber, callback)
-        return Subscription(subscriber, engine, FOREVER if wait_for_router and not self.closed else self.timeout)
+        return Subscription(subscriber, engine, FOREVER if wait_for_router and not self.closed else self.timeout, self)
 
     async def run(self) -> None:
         """Serves until close(), SIGTERM or SIGINT, and then closes.
@@ -253,7 +265,7 @@ class Client:
         come for 30 s. It then raises the first failure that neither `on_error` nor a flush has taken.
         After run(), or during another exception, it does neither.
         """
-        engine = self._engine
+        engine = self._own_engine()
         waits = engine is not None and not engine.is_in_handler()
         is_sender = waits and self._ending.is_sender()
         self.begin_close(timeout, is_sender)
@@ -282,34 +294,50 @@ class Client:
     def begin_close(self, timeout: float, is_sender: bool = False) -> None:
         """Begins to close. It is over when the engine has `ended`."""
         self.closed = True
-        self._ending.close(self._engine, timeout, is_sender)
+        own = self._own_engine() if self._engines else None
+        self._ending.close(own, timeout, is_sender)
+        for engine in list(self._engines.values()):
+            if engine is not own:
+                engine.release()
 
     def stop(self) -> None:
         """A signal came: begins the shutdown, or hurries it."""
         self.closed = True
-        self._ending.on_signal(self._engine)
+        self._ending.on_signal(self._own_engine())
 
     def forked(self) -> None:
         """The program is a forked child now. The connection stays with its parent."""
-        if self._engine is not None:
-            self._engine.forked()
-            self._engine = None
-            self.closed = True
+        for engine in self._engines.values():
+            engine.forked()
+        self._engine, self._engines, self._ending.has_run = None, {}, False
 
     def engine(self) -> Engine:
-        """What runs this client. Begins to connect if this is the first call."""
+        """What runs this client on this loop. Begins to connect if this is the first call there."""
         engine = self._engine
-        if engine is None:
+        if engine is not None and asyncio.get_running_loop() is engine.loop and _mark[0]:
+            return engine
+        if (engine := self._own_engine()) is None:
             if self.closed:
                 raise not_run(JetwayError("closed", "this client was closed"))
-            engine = self._engine = Engine(*self._options, answer_stream=map_worker.answer)
-        if asyncio.get_running_loop() is not engine.loop:
-            raise RuntimeError("this client belongs to another event loop: make one Client for each loop")
+            engine = Engine(*self._options, answer_stream=map_worker.answer)
+            self._engines[engine.loop] = engine
+        self._engine = engine
         return engine
 
+    def _own_engine(self) -> Optional[Engine]:
+        forks.notice()
+        for loop in list(self._engines):
+            if loop.is_closed() and (ended := self._engines.pop(loop, None)) is not None:
+                ended.abandon()
+        return self._engines.get(asyncio.get_running_loop())
+
+    def _lasting_for(self, generator: AsyncGenerator[Any, None]) -> AsyncGenerator[Any, None]:
+        """A client closes when it is dropped, so the generator must keep it."""
+        weakref.finalize(generator, id, self).atexit = False
+        return generator
+
     async def _end(self, call: Call, waiter: Any) -> Any:
-        engine = self._engine
-        assert engine is not None
+        engine = self.engine()
         engine.proceed()
         try:
             return await waiter
@@ -317,15 +345,3 @@ class Client:
             engine.core.cancel(call)
             engine.proceed()
             raise
-
-
-clients: "weakref.WeakSet[Any]" = weakref.WeakSet()  # all that live, also those of `jetway.blocking`
-
-
-def _after_fork() -> None:
-    for client in list(clients):
-        client.forked()
-
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_after_fork)

@@ -8,8 +8,6 @@ import random
 from collections.abc import Callable
 from typing import Any, NamedTuple, Union
 
-import msgpack
-
 from .discards import Discards
 from .flows import Flows
 from .messages import MAX_FRAME, PING, JetwayError, frame
@@ -17,6 +15,7 @@ from .records import Call, Job, Service
 from .restart import Restart
 from .session import Session
 from .unsettled import Kept, Unsettled
+from .values import new_packer
 
 FOREVER = float("inf")
 
@@ -87,7 +86,7 @@ class Connection:
         self.events: list[Event] = []
         self.control: list[bytes] = []  # frames that go first
         self.discards = Discards()
-        self.pack: Callable[[Any], bytes] = msgpack.Packer(datetime=True).pack
+        self.pack: Callable[[Any], bytes] = new_packer()
         # Not from 1: an id of an earlier program with the same address must not look like one of ours.
         self._first = random.SystemRandom().randrange(1 << 24, 1 << 31)
         self.numbers = itertools.count(self._first)

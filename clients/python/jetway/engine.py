@@ -18,17 +18,17 @@ import weakref
 from types import AsyncGeneratorType, GeneratorType
 from typing import Any, Awaitable, Callable, Dict, List, NamedTuple, Optional, Sequence, Set, Tuple, Union, cast
 
-from . import forks, trace
+from . import dialling, forks, trace
 from .callbacks import Callbacks
 from .channel import Channel
 from .defaults import own_values
-from .find_router import Address, local_router, tls_of_environment
+from .find_router import Address, in_tests, local_router, tls_of_environment, why_no_router
 from .lending import CHECK_INTERVAL, Lending
 from .messages import LONG_SIZE, cancellation_of, error_fields, explain, trace_of
 from .protocol import (Call, Cancelled, Connected, Envelope, Failed, GiveUp, HangUp, JetwayError, Job, Note, Problem,
                        Protocol)
 from .records import OF_TOPICS, Service, is_one_way
-from .runs import FOLLOWERS_MAX, Run, SharedTask
+from .runs import FOLLOWERS_MAX, Run, SharedTask, call_in_own_context
 from .subscriber import Message, Subscriber
 from .tasks import start_task, with_timeout
 
@@ -42,6 +42,8 @@ MOST_WRITES = 64        # without a turn of the loop: a task that only sends mus
 MOST_LAST_READS = 256   # from a connection that has broken
 WRONG_NAME = (62, 64)   # OpenSSL's X509_V_ERR_HOSTNAME_MISMATCH and X509_V_ERR_IP_ADDRESS_MISMATCH
 LEVELS = {"info": logging.INFO, "warning": logging.WARNING, "error": logging.ERROR}
+
+released: weakref.WeakSet[Engine] = weakref.WeakSet()  # their clients were dropped, and they are closing
 
 
 class Engine:
@@ -90,17 +92,46 @@ class Engine:
         self._timer_due = self._beat_due = 0.0  # not all of uvloop's timers have when()
         self._has_finished_job = False  # since the last proceed()
         self._is_ending = False
-        self.is_inherited = False       # this is the copy in a forked child
+        self.is_inherited = False       # this is the copy in a forked child, or its loop is closed
+        self.owner: object = None       # keeps a client from being dropped while it has handlers or callbacks
         self._connect()
 
     def forked(self) -> None:
         """The program is a forked child now. This copy lets go of the connection, and does nothing more."""
         self.is_inherited = True
         forks.keep_alive(self)
-        transports = [self._stream.transport if self._stream else None, *(one.transport for one in self._channels)]
-        for connection in [transport.get_extra_info("socket") for transport in transports if transport is not None]:
-            if connection is not None and connection.fileno() >= 0:
+        for transport in self._transports():
+            if (connection := transport.get_extra_info("socket")) is not None and connection.fileno() >= 0:
                 forks.release_socket(connection.fileno())
+
+    def abandon(self) -> None:
+        """Its loop is closed. asyncio has no public way to close a transport then."""
+        self.is_inherited = True
+        self.workers.end()
+        for transport in self._transports():
+            plain: Any = getattr(getattr(transport, "_ssl_protocol", None), "_transport", transport)
+            if (connection := getattr(plain, "_sock", None)) is not None:
+                connection.close()
+                plain._sock = None
+
+    def release(self) -> None:
+        """Its client was dropped. Any thread may call this, also from the garbage collector."""
+        def close() -> None:
+            self.take_back()
+            self.core.await_outcomes(time.monotonic(), None)
+            self.core.close(time.monotonic(), DIALLING)
+            self.proceed()
+        if self.is_inherited or self._is_ending:
+            return
+        released.add(self)
+        try:
+            self.loop.call_soon_threadsafe(close)
+        except RuntimeError:
+            self.abandon()
+
+    def _transports(self) -> List[asyncio.Transport]:
+        all = [self._stream.transport if self._stream else None, *(one.transport for one in self._channels)]
+        return [transport for transport in all if transport is not None]
 
     def proceed(self) -> None:
         """Carries out what the core wants. Call it after each call to the core."""
@@ -263,14 +294,14 @@ class Engine:
                           "tls=ssl.create_default_context(cafile=...), or JETWAY_CA")
                 self.lose(None, f"{error.verify_message.rstrip('.')}. {advice}")
             except (FileNotFoundError, ConnectionRefusedError):
-                self.lose(None, "no router listens there. Start one with `jetway run`, or name another in "
-                                "JETWAY_SOCKET")
+                self.lose(None, why_no_router(self._router))
             except (OSError, ValueError) as error:  # ValueError: a host name that can't be one
                 self.lose(None, getattr(error, "strerror", None) or str(error))
             await asyncio.sleep(await asyncio.shield(self._pause))
 
     async def _open(self) -> None:
         self._where = "this machine's router"
+        self._router = in_tests(self._router)
         self._where = str(self._router or local_router())
         await self.dial(_Stream(self))
 
@@ -294,8 +325,11 @@ class Engine:
         context = (self._tls or tls_of_environment()) if router.tls else None
         usual_name = None if self._tls else os.environ.get("JETWAY_TLS_NAME")
         name = (self._tls_name or usual_name or router.host) if router.tls else None
-        await with_timeout(self.loop.create_connection(lambda: stream, router.host, router.port, ssl=context,
-                                                       server_hostname=name), DIALLING)
+
+        async def connect() -> None:
+            remote = await dialling.connect(router.host, router.port)
+            await self.loop.create_connection(lambda: stream, sock=remote, ssl=context, server_hostname=name)
+        await with_timeout(connect(), DIALLING)
 
     def channel(self, hello: Dict[str, Any], broken_code: str, kind: type[Channel] = Channel) -> Channel:
         """A further connection, for a streamed call. It ends with the client."""
@@ -375,6 +409,7 @@ class Engine:
 
     def _end_threads(self) -> None:
         self._log.flush()
+        self.owner = None
         self.ended.set_result(None)
         self.workers.end()
 
@@ -553,24 +588,35 @@ class Engine:
                   (f", for {count} messages" if count > 1 else ""))
         self._callbacks.add_failed(self._on_error, failed)
 
-    async def call_subscriber(self, filter: str, callback: Callable[[Message], Any], message: Message) -> None:
-        """Runs a subscription's callback where a handler would run, and logs its exception."""
+    def caller_of(self, filter: str, callback: Callable[[Message], Any]) -> Callable[[Message], Awaitable[bool]]:
+        """The result runs the callback as a handler would run, and says whether this task may run it again."""
         function, task = _Function.of(callback), asyncio.current_task()
-        self._in_callback.add(task)
-        try:
-            await self._run(function, message)
-        except GeneratorExit:
-            raise
-        except BaseException as error:
-            # Before Python 3.11, a task can't tell its own cancellation from that of something that it has awaited.
-            if isinstance(error, asyncio.CancelledError) and getattr(task, "cancelling", lambda: 1)():
+        waits: List[bool] = []
+
+        def on_wait() -> None:
+            waits.append(True)
+
+        async def call(message: Message) -> bool:
+            self._in_callback.add(task)
+            try:
+                if function.on_loop:
+                    await call_in_own_context(callback, message, on_wait)
+                elif inspect.isawaitable(work := await self.in_thread(callback, message)):
+                    await call_in_own_context(lambda _: work, None, on_wait)
+            except (GeneratorExit, asyncio.CancelledError):
                 raise
-            name = type(error).__name__
-            self._log(logging.ERROR, f"failed {filter} {name}", f"the callback of {filter} raised {name}", error)
-            if isinstance(error, (KeyboardInterrupt, SystemExit)) and function.on_loop and in_main_thread():
-                raise  # this ends the program
-        finally:
-            self._in_callback.discard(task)
+            except BaseException as error:
+                self.log_callback(filter, error)
+                if isinstance(error, (KeyboardInterrupt, SystemExit)) and function.on_loop and in_main_thread():
+                    raise  # this ends the program
+            finally:
+                self._in_callback.discard(task)
+            return not waits
+        return call
+
+    def log_callback(self, filter: str, error: BaseException) -> None:
+        name = type(error).__name__
+        self._log(logging.ERROR, f"failed {filter} {name}", f"the callback of {filter} raised {name}", error)
 
     def end_delivery(self, task: asyncio.Task[None]) -> None:
         """Lets a shutdown go on that has waited for the callback."""

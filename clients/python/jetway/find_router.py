@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import pathlib
 import socket
@@ -22,6 +23,19 @@ class Address(NamedTuple):
     def __str__(self) -> str:
         host = f"[{self.host}]" if ":" in self.host else self.host
         return self.path or f"{'tls' if self.tls else 'tcp'}://{host}:{self.port}"
+
+
+class _OfEnvironment(Address):
+    pass
+
+
+test_routers: List[Address] = []  # the last one stands in for the router of every client that has named none
+
+
+def in_tests(named: Optional[Address]) -> Optional[Address]:
+    """Keep the result: between two tests, the client must not return to the real router."""
+    is_usual = named is None or isinstance(named, _OfEnvironment)
+    return _OfEnvironment(*test_routers[-1]) if test_routers and is_usual else named
 
 
 def parse_address(text: str) -> Address:
@@ -46,7 +60,7 @@ def named_router(router: Optional[str]) -> Optional[Address]:
     if not (router is None or isinstance(router, str)):
         raise TypeError(f"the router's address must be a string, not {type(router).__name__}")
     name = router or os.environ.get("JETWAY_SOCKET")
-    return parse_address(name) if name else None
+    return None if not name else parse_address(name) if router else _OfEnvironment(*parse_address(name))
 
 
 def tls_of_environment() -> ssl.SSLContext:
@@ -80,6 +94,14 @@ def local_router() -> Address:
     if not sockets or ours in sockets:
         return Address(path=str(ours))
     raise OSError("there are several routers here. Choose one with JETWAY_SOCKET: " + ", ".join(map(str, sockets)))
+
+
+def why_no_router(router: Optional[Address]) -> str:
+    """For a refused connection. A socket that has no name any more, but is found, is a mount of that one file."""
+    with contextlib.suppress(OSError):
+        if router is not None and router.path and os.stat(router.path).st_nlink == 0:
+            return "this is a mount of a socket that a restart of the router has replaced. Mount its folder instead"
+    return "no router listens there. Start one with `jetway run`, or name another in JETWAY_SOCKET"
 
 
 def _sockets(folder: pathlib.Path) -> List[pathlib.Path]:

@@ -1,14 +1,16 @@
-"""Keeps a child of fork() from acting for its parent's clients."""
+"""Keeps a child of fork() from acting for its parent's clients, also if the program runs no hooks, as uWSGI."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import mmap
 import os
 import signal
 import sys
 import threading
 import traceback
+import weakref
 from types import TracebackType
 from typing import Any, NamedTuple
 
@@ -24,6 +26,39 @@ _takeovers: dict[int, _Takeover] = {}
 _forking = threading.local()  # `mask`: the thread's signal mask before the fork
 _generation = 0  # one more in each child
 _inherited: list[object] = []
+_noticing = threading.RLock()
+clients: weakref.WeakSet[Any] = weakref.WeakSet()  # all that live. Each hears of a fork by forked()
+
+
+class _ProcessMark:
+    def __getitem__(self, _: int) -> bool:
+        return self._process == os.getpid()
+
+    def __setitem__(self, *_: int) -> None:
+        self._process = os.getpid()
+
+
+def _new_mark() -> Any:
+    """Linux wipes such a page in a child, so asking it takes no system call."""
+    wipe_on_fork = 18
+    if sys.platform == "linux":
+        with contextlib.suppress(OSError):
+            page = mmap.mmap(-1, 1, mmap.MAP_PRIVATE)
+            page.madvise(wipe_on_fork)
+            return page
+    return _ProcessMark()
+
+
+mark = _new_mark()  # mark[0] is false in a child that has not called notice()
+mark[0] = 1
+
+
+def notice() -> None:
+    """Call it before a client is used."""
+    if not mark[0]:
+        with _noticing:
+            if not mark[0]:
+                _in_child()
 
 
 def restore_in_children(number: int, before: Any) -> None:
@@ -93,7 +128,10 @@ def _unblock_signals() -> None:
 def _in_child() -> None:
     global _generation
     _generation += 1
-    for number, takeover in _takeovers.items():
+    for client in list(clients):
+        client.forked()
+    mark[0] = 1
+    for number, takeover in _takeovers.items() if threading.current_thread() is threading.main_thread() else ():
         signal.set_wakeup_fd(-1)  # the parent's loop would take the child's signals for its own
         if signal.getsignal(number) == takeover.ours:
             # Not `before` itself: the handler of asyncio.run() cancels a task that doesn't run here.

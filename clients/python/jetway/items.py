@@ -10,7 +10,6 @@ import sys
 import time
 from collections import deque
 from collections.abc import Callable
-from datetime import datetime
 from importlib import import_module
 from typing import Any, ClassVar
 from weakref import WeakValueDictionary
@@ -19,6 +18,7 @@ import msgpack
 
 from .channel import BUFFER_SIZE, PART_SIZE_MAX, PIECE_SIZE, Channel
 from .messages import AFTER_LENGTH, DATA, HEADER, HELLO, VALUE, JetwayError, unpack
+from .values import plain_value, unsendable
 
 BYTES, PACKED, ERROR = range(3)  # the forms of an item
 ARRAY_TYPE = 78  # of msgpack's extensions
@@ -34,8 +34,7 @@ SLOW_ITEM = 2.0
 BFLOAT16 = "<V2"  # as ml_dtypes describes it. Two raw bytes are "|V2"
 # A subclass travels as its base class, as it does in a request.
 PLAIN_TYPES: tuple[tuple[Any, Any], ...] = (
-    (dict, dict), ((list, tuple), list), (str, str.__str__), (int, int), (float, float), ((bytes, bytearray), bytes),
-    (datetime, msgpack.Timestamp.from_datetime))
+    (dict, dict), ((list, tuple), list), (str, str.__str__), (int, int), (float, float), ((bytes, bytearray), bytes))
 
 Item = list[Any]  # its form, and then its parts
 
@@ -64,9 +63,9 @@ class Encoder:
     def encode(self, value: Any) -> Item:
         try:
             item = [BYTES, value] if type(value) is bytes else [PACKED, self._pack(value), *self._buffers]
-        except ValueError:
+        except ValueError as error:
             if not _has_oversized_part(value):  # msgpack refuses a part of 4 GiB
-                raise
+                raise unsendable(error) from None
             item = []
         finally:
             self._buffers.clear()
@@ -88,7 +87,8 @@ class Encoder:
         for kind, convert in PLAIN_TYPES:
             if isinstance(value, kind) and type(value) is not int:
                 return convert(value)
-        raise TypeError(f"a value of type {type(value).__name__} can't be sent")
+        plain = plain_value(value)
+        return list(plain) if isinstance(plain, tuple) else plain
 
 
 def _has_oversized_part(value: Any) -> bool:

@@ -18,14 +18,13 @@ from operator import methodcaller
 from types import AsyncGeneratorType, GeneratorType
 from typing import Any
 
-import msgpack
-
 from . import forks, trace
 from .messages import (AFTER_LENGTH, CALL_KEY, DATA_KEY, ENVELOPE, HEADER, SETTLES, Envelope, Reply, UnreadableData,
-                       read_envelope, trace_of)
+                       pack_data, read_envelope, trace_of)
 from .protocol import Protocol
 from .records import ANSWER, REQUEST, SEND, Call, Service, answer_fields, as_message, origin_of, wants_answer
 from .session import Written
+from .values import new_packer
 
 POLL_TIMEOUT_MS = 2  # then a caller gives the socket back, and a handler's thread checks whether its lease has ended
 BATCH_TIMEOUT = 0.01  # a lease ends if the envelopes of one read take longer: a PING or CANCEL may wait
@@ -53,7 +52,7 @@ class Lease:
         self.uses = 0
         self._core = core
         self._descriptor = descriptor
-        self._pack: Callable[[Any], bytes] = msgpack.Packer(datetime=True).pack
+        self._pack: Callable[[Any], bytes] = new_packer()
         self._poller = select.poll()
         self._poller.register(descriptor, select.POLLIN)
         self._permit = [True]  # empty once the lease has ended
@@ -86,7 +85,7 @@ class Lease:
             fields.update(id=number, timeoutMs=max(1, int(timeout * 1000)))
         if "id" in fields or "replyTo" in fields:
             fields[CALL_KEY] = self._core.key_offset + number
-        packed = self._pack(data)
+        packed = pack_data(self._pack, data)
         call = Call(kind, number, fields["destination"], fields, packed, time.monotonic() + timeout, waiter)
         settles = kind is SEND and as_message(call).mark
         frame = self._frame(fields, packed, SETTLES if settles else 0)

@@ -13,6 +13,7 @@ import msgpack
 
 from . import trace
 from .cancellation import Cancellation
+from .values import unsendable
 
 (HELLO, ENVELOPE, ANNOUNCE, ACK, PING, PONG, ATTACH, DETACH, HOLD, RESUME, GOODBYE, STREAM, DATA, END) = range(1, 15)
 CANCEL, VALUE, WORK, RETURN, BACKLOG, DISCARD, TOPIC, RENEW = 18, 19, 20, 21, 23, 24, 25, 26
@@ -118,7 +119,7 @@ def error_fields(error: JetwayError) -> Dict[str, str]:
     return {**fields, "at": text_of("at", "")} if getattr(error, "at", "") else fields
 
 
-@dataclass
+@dataclass(init=False)
 class Envelope:
     """One message. Texts are empty, and other fields are None, where the sender gave nothing."""
 
@@ -134,6 +135,21 @@ class Envelope:
     data: Any = None
     error: Optional[JetwayError] = None
     duplicate: bool = False           # it may have come before
+
+    def __init__(self, source: str = "", destination: str = "", reply_to: str = "", id: Any = None,
+                 in_reply_to: Any = None, headers: Optional[Dict[str, str]] = None, data: Any = None,
+                 error: Optional[JetwayError] = None, duplicate: bool = False, call_id: Optional[str] = None) -> None:
+        self.source = source
+        self.destination = destination
+        self.reply_to = reply_to
+        self.id = id
+        self.in_reply_to = in_reply_to
+        self.headers = {} if headers is None else headers
+        self.data = data
+        self.error = error
+        self.duplicate = duplicate
+        if call_id is not None:
+            self.call_id = call_id
 
     @property
     def cancelled(self) -> Cancellation:
@@ -314,7 +330,10 @@ def pack_data(pack: Callable[[Any], bytes], data: Any) -> bytes:
     """msgpack would copy long bytes twice."""
     if type(data) is bytes and LONG_SIZE < len(data) < 1 << 32:
         return b"\xc6" + len(data).to_bytes(4, "big") + data
-    return pack(data)
+    try:
+        return pack(data)
+    except ValueError as error:
+        raise unsendable(error) from None
 
 
 def _unpacker_of(body: bytes) -> msgpack.Unpacker:

@@ -9,6 +9,7 @@ from typing import Any
 
 import msgpack
 
+from . import values
 from .messages import MAX_FRAME, TOPIC, JetwayError, frame, not_run
 
 TOPIC_SIZE_MAX = 512
@@ -40,7 +41,7 @@ def checked_name(topic: str, is_filter: bool = False) -> str:
 
 
 def publication_of(topic: str, data: Any) -> Publication:
-    packed = msgpack.packb(data, datetime=True)
+    packed = values.packed(data)
     return topic, packed, len(topic.encode()) + len(packed) + OVERHEAD
 
 

@@ -11,12 +11,12 @@ import time
 from collections.abc import Callable, Generator
 from typing import Any
 
-from . import trace
+from . import forks, trace
 from .engine import Engine, logger
 from .messages import JetwayError
 from .records import FLUSH, SUBSCRIBE, Call
 from .subscriber import Message, Subscriber
-from .tasks import start_task
+from .tasks import outlast, start_task
 
 Begin = Callable[[Engine, Any], Call]
 Callback = Callable[[Message], Any]
@@ -62,7 +62,7 @@ def _reading(subscriber: Subscriber, timeout: float | None) -> Begin:
 
 async def call_on_loop(engine: Engine, begin: Begin) -> None:
     if engine.is_inherited:
-        raise JetwayError("closed", "this client belongs to the parent process")
+        raise JetwayError("closed", "this belongs to the parent process, or to an event loop that has ended")
     waiter = engine.loop.create_future()
     call = begin(engine, waiter)
     engine.proceed()
@@ -79,21 +79,33 @@ def start_delivery(engine: Engine, subscriber: Subscriber, callback: Callback) -
 
 
 async def _deliver(engine: Engine, subscriber: Subscriber, callback: Callback) -> None:
-    """Asks for the next message only when the callback has finished, so that `latest` gets the newest one."""
+    """A callback that has waited may have changed its task, so the next one gets a new task."""
     trace.enter(None)  # a handler may have subscribed
     try:
         while True:
-            try:
-                message = subscriber.ready.popleft()
-            except IndexError:
-                message = None
-            if message is None:
-                await call_on_loop(engine, _reading(subscriber, None))
-            else:
-                await engine.call_subscriber(subscriber.filter, callback, message)
+            task = start_task(engine.loop, _deliver_some(engine, subscriber, callback))
+            await outlast(task)
+            if task.cancelled():
+                engine.log_callback(subscriber.filter, asyncio.CancelledError())
+            elif isinstance(error := task.exception(), JetwayError):
+                raise error
     except JetwayError as error:
         if error.code != "closed" and not subscriber.is_awaited:
             engine.report(error)
+
+
+async def _deliver_some(engine: Engine, subscriber: Subscriber, callback: Callback) -> None:
+    """Asks for the next message only when the callback has finished, so that `latest` gets the newest one."""
+    call = engine.caller_of(subscriber.filter, callback)
+    while True:
+        try:
+            message = subscriber.ready.popleft()
+        except IndexError:
+            message = None
+        if message is None:
+            await call_on_loop(engine, _reading(subscriber, None))
+        elif not await call(message):
+            return
 
 
 def log_failed_flush(error: JetwayError) -> None:
@@ -127,8 +139,9 @@ class Subscription:
     Awaiting it, or entering the block, waits until the router has the subscription, and raises a refusal.
     """
 
-    def __init__(self, subscriber: Subscriber, engine: Engine, timeout: float) -> None:
+    def __init__(self, subscriber: Subscriber, engine: Engine, timeout: float, client: object) -> None:
         self._subscriber, self._engine, self._timeout = subscriber, engine, timeout
+        self._client = client  # which would close if it were dropped
 
     @property
     def dropped(self) -> int:
@@ -210,6 +223,9 @@ class BlockingSubscription:
                 return self._subscriber.ready.popleft()
             except IndexError:
                 begin = begin or _reading(self._subscriber, timeout)
+            forks.notice()
+            if self._engine is not None and self._engine.is_inherited:
+                raise JetwayError("closed", "this subscription belongs to the parent process")
             self._call(begin)
 
     def close(self) -> None:

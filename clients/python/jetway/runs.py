@@ -7,12 +7,14 @@ again, it ends the run, and tells the core how far that has come.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import contextvars
 import inspect
 import sys
 import time
 import types
 import weakref
+from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Generator
 from typing import Any
 
@@ -33,11 +35,16 @@ class Run:
     def __init__(self, first: Job, followers: list[Job]) -> None:
         self.job = first  # the last one of which the core knows that it has begun
         self._count = len(followers)
-        self._followers = iter(followers)
+        self._followers = deque(followers)  # each job is popped once, also without Python's global lock
 
     def end(self) -> int:
         """Returns how many followers have begun. No other one will."""
-        return self._count - len(list(self._followers))
+        count = self._count
+        with contextlib.suppress(IndexError):
+            while self._followers:
+                self._followers.pop()
+                count -= 1
+        return count
 
     def in_thread(self, envelope: Any) -> Any:
         """Returns or raises what has come of the last job."""
@@ -47,9 +54,12 @@ class Run:
             result = function(envelope)
             if result is not None and (isinstance(result, GENERATORS) or inspect.isawaitable(result)):
                 return result
-            if clock() >= until or forks.generation() != generation or (job := next(followers, None)) is None:
+            if clock() >= until or forks.generation() != generation:
                 return result
-            envelope = job.envelope
+            try:
+                envelope = followers.popleft().envelope
+            except IndexError:
+                return result
 
     async def on_loop(self, envelope: Any, task: SharedTask) -> Any:
         """The same for an `async def`. A handler that waits for something is the last one."""
@@ -70,10 +80,9 @@ class Run:
                     return await _resume(context, work, awaited)
                 if result is not None and isinstance(result, GENERATORS):
                     return result
-                if (clock() >= task.until or must_end() or forks.generation() != generation or
-                        (job := next(followers, None)) is None):
+                if not followers or clock() >= task.until or must_end() or forks.generation() != generation:
                     return result
-                envelope = job.envelope
+                envelope = followers.popleft().envelope
 
 
 class SharedTask:
@@ -101,6 +110,20 @@ class SharedTask:
             return bool(self._ready or task._must_cancel or task._callbacks)
         self._count = self._count or count
         return count != self._count or bool(self._ready)
+
+
+async def call_in_own_context(function: Callable[[Any], Awaitable[Any]], argument: Any,
+                              on_wait: Callable[[], None]) -> None:
+    """Runs an `async def` in this task, with a copy of its context. Calls `on_wait` if it has to wait."""
+    context, work = contextvars.copy_context(), function(argument)
+    coroutine = work if isinstance(work, types.CoroutineType) else _awaiting(work)
+    with forks.ChildExits():
+        try:
+            awaited = context.run(coroutine.send, None)
+        except StopIteration:
+            return
+        on_wait()
+        await _resume(context, coroutine, awaited)  # type: ignore[misc]  # mypy overlooks @types.coroutine here
 
 
 async def _awaiting(work: Awaitable[Any]) -> Any:

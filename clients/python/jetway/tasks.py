@@ -26,6 +26,16 @@ def start_task(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T]) ->
     return task
 
 
+async def outlast(task: asyncio.Task[T]) -> None:
+    """Waits for the task's end, whatever that is. So a CancelledError from here means that the caller is cancelled."""
+    task.add_done_callback(lambda _: task.cancelled() or task.exception())  # asyncio shall not log it
+    try:
+        await asyncio.wait([task])
+    except asyncio.CancelledError:
+        task.cancel()
+        raise
+
+
 async def with_timeout(work: Coroutine[Any, Any, T], seconds: float) -> T:
     """Like asyncio.wait_for(). Before Python 3.12, that one swallows a cancellation that comes as `work` ends."""
     task = start_task(asyncio.get_running_loop(), work)

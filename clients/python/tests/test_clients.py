@@ -223,14 +223,12 @@ class Asyncio(TestCase):
             await service.request("echo")
         await asker.close()
 
-    def test_another_loop_is_told_so(self):
+    def test_a_later_loop_gets_its_own_connection(self):
         client = self.client()
 
         async def ask():
             return (await client.request("echo", 1)).data
-        self.assertEqual(asyncio.run(ask()), 1)
-        with self.assertRaisesRegex(RuntimeError, "another event loop"):
-            asyncio.run(ask())
+        self.assertEqual([asyncio.run(ask()) for _ in range(3)], [1] * 3)
 
     @on_a_loop
     async def test_data_that_is_large_arrives_whole(self):
@@ -349,18 +347,16 @@ class Blocking(TestCase):
         moment = datetime.datetime(2023, 11, 14, 22, 13, 20, tzinfo=datetime.timezone.utc)
         with self.client() as client:
             self.assertEqual(client.request("echo", moment).data.to_datetime(), moment)
-            with self.assertRaises((TypeError, ValueError)):
-                client.request("echo", moment.replace(tzinfo=None))
+            self.assertEqual(client.request("echo", moment.replace(tzinfo=None)).data, "2023-11-14T22:13:20")
 
-    def test_a_forked_child_is_told_that_the_connection_stays_behind(self):
+    def test_a_forked_child_gets_its_own_connection(self):
         with self.client() as client:
             client.request("echo")
+            parents = client.address
             child = os.fork()
             if child == 0:
                 try:
-                    client.request("echo", timeout=1)
-                except JetwayError as error:
-                    os._exit(7 if error.code == "closed" else 1)
+                    os._exit(client.request("echo", 7).data if client.address != parents else 1)
                 finally:
                     os._exit(2)
             self.assertEqual(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]), 7)

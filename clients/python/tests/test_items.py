@@ -21,7 +21,7 @@ class Encoding(unittest.TestCase):
     def test_only_a_value_that_msgpack_refuses_for_its_size_is_too_large(self) -> None:
         encoder, circle = items.Encoder(copies=False), [b"small"]
         circle.append(circle)
-        self.assertRaises(ValueError, encoder.encode, circle)
+        self.assertRaises(TypeError, encoder.encode, circle)
         with mock.patch.object(encoder, "_pack", side_effect=ValueError), self.assertRaises(JetwayError) as caught:
             encoder.encode({"parts": [bytes(101)]})
         self.assertEqual(caught.exception.code, "too-large")

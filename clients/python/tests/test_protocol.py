@@ -538,7 +538,7 @@ class Connections(unittest.TestCase):
 class Frames(unittest.TestCase):
     def test_only_a_value_of_numpy_gets_the_hint_about_maps(self):
         array = type("ndarray", (), {"__module__": "numpy"})()
-        for data, has_hint in (({"image": [array]}, True), ({"image": {1}}, False)):
+        for data, has_hint in (({"image": [array]}, True), ({"image": object()}, False)):
             with self.assertRaises(TypeError) as caught:
                 Protocol().request("adder", data, None, 0, 1)
             self.assertEqual("Only client.map" in str(caught.exception), has_hint)

@@ -12,6 +12,7 @@
 #include <cstdlib>
 #include <string_view>
 
+#include "base/words.h"
 #include "runtime/io/files/file_lock.h"
 #include "runtime/io/loop/descriptor.h"
 #include "runtime/io/loop/handle.h"
@@ -251,7 +252,7 @@ base::Result<void> check_folder(const std::string& folder) {
         why = "it belongs to user " + std::to_string(found.st_uid) + ", not to you (user " +
               std::to_string(user) + ")";
     } else if ((found.st_mode & others) != 0) {
-        why = "others can write to it: try chmod go-w " + folder;
+        why = "others can write to it: try chmod go-w " + base::shell_word(folder);
     } else {
         return {};
     }

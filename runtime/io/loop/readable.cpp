@@ -1,5 +1,6 @@
 #include "runtime/io/loop/readable.h"
 
+#include <fcntl.h>
 #include <uv.h>
 
 #include "base/ensure.h"
@@ -12,7 +13,11 @@ base::Result<std::unique_ptr<Readable>> Readable::watch(Loop& loop, int descript
                                                         std::function<void()> on_readable) {
     std::unique_ptr<Readable> made(new Readable(std::move(on_readable)));
     auto poll = std::make_unique<uv_poll_t>();
-    if (const int status = uv_poll_init(&loop.state().uv, poll.get(), descriptor); status < 0) {
+    const int flags = ::fcntl(descriptor, F_GETFL);
+    const int status = uv_poll_init(&loop.state().uv, poll.get(), descriptor);
+    ::fcntl(descriptor, F_SETFL,
+            flags);  // libuv sets O_NONBLOCK, but other processes share the flags
+    if (status < 0) {
         return uv_error(status, "can't watch descriptor " + std::to_string(descriptor));
     }
     poll->data = made.get();

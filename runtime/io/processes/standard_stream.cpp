@@ -1,43 +1,26 @@
 #include "runtime/io/processes/standard_stream.h"
 
-#include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include <array>
 #include <cerrno>
 
+#include "runtime/io/files/plain_calls.h"
 #include "runtime/io/loop/handle.h"
 #include "runtime/io/sockets/socket_stream.h"
 
 namespace jetway::io {
 namespace {
 
-// Somebody else may have made the descriptor non-blocking.
-bool can_retry(int descriptor, short event) {
-    pollfd ready{descriptor, event, 0};
-    return errno == EINTR || (errno == EAGAIN && (::poll(&ready, 1, -1) >= 0 || errno == EINTR));
-}
-
-bool write_all(int to, const char* bytes, std::size_t size) {
-    while (size > 0) {
-        const ssize_t written = ::write(to, bytes, size);
-        if (written < 0 && !can_retry(to, POLLOUT)) {
-            return false;
-        }
-        const std::size_t done = written < 0 ? 0 : static_cast<std::size_t>(written);
-        bytes += done;
-        size -= done;
-    }
-    return true;
-}
-
 // Returns false if nobody reads the copy any more.
-bool copy(int from, int to, std::atomic<int>* read_error = nullptr) {
+bool copy(int from, int to, const StandardStream::Filter& filter,
+          std::atomic<int>* read_error = nullptr) {
     std::array<char, std::size_t{64} << 10U> buffer;
     while (true) {
         const ssize_t size = ::read(from, buffer.data(), buffer.size());
-        if (size > 0 && !write_all(to, buffer.data(), static_cast<std::size_t>(size))) {
+        const std::string_view bytes(buffer.data(), size > 0 ? static_cast<std::size_t>(size) : 0);
+        if (size >= 0 && !(filter ? write_all(to, filter(bytes)) : write_all(to, bytes))) {
             return false;
         }
         if (size == 0 || (size < 0 && !can_retry(from, POLLIN))) {
@@ -51,7 +34,7 @@ bool copy(int from, int to, std::atomic<int>* read_error = nullptr) {
 
 }  // namespace
 
-base::Result<std::unique_ptr<StandardStream>> StandardStream::open(Loop& loop) {
+base::Result<std::unique_ptr<StandardStream>> StandardStream::open(Loop& loop, Filter filter) {
     std::array<int, 2> ends{};
     if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends.data()) != 0) {
         return system_error(errno, "can't make a socket pair");
@@ -61,12 +44,13 @@ base::Result<std::unique_ptr<StandardStream>> StandardStream::open(Loop& loop) {
         ::close(ends[1]);
         return stream.error();
     }
-    return std::unique_ptr<StandardStream>(new StandardStream(std::move(*stream), ends[1]));
+    return std::unique_ptr<StandardStream>(
+        new StandardStream(std::move(*stream), ends[1], std::move(filter)));
 }
 
-StandardStream::StandardStream(std::unique_ptr<Stream> stream, int socket)
-    : stream_(std::move(stream)), writer_([this, socket] {
-          if (!copy(socket, STDOUT_FILENO)) {
+StandardStream::StandardStream(std::unique_ptr<Stream> stream, int socket, Filter filter)
+    : stream_(std::move(stream)), writer_([this, socket, filter = std::move(filter)] {
+          if (!copy(socket, STDOUT_FILENO, filter)) {
               write_error_ = errno;
               ::shutdown(socket, SHUT_RDWR);  // whoever writes to the Stream finds out
           }
@@ -74,7 +58,7 @@ StandardStream::StandardStream(std::unique_ptr<Stream> stream, int socket)
       }) {
     // It may wait for input until the process ends.
     std::thread([socket, error = read_error_] {
-        copy(STDIN_FILENO, socket, error.get());
+        copy(STDIN_FILENO, socket, {}, error.get());
         ::shutdown(socket, SHUT_WR);
     }).detach();
 }

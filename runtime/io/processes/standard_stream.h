@@ -10,6 +10,7 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <thread>
 
@@ -21,8 +22,10 @@ namespace jetway::io {
 
 class StandardStream {
 public:
-    // Call it once in a process.
-    static base::Result<std::unique_ptr<StandardStream>> open(Loop& loop);
+    using Filter = std::function<std::string(std::string_view)>;
+
+    // Call it once in a process. The output passes the filter, if there is one, and then an empty piece does.
+    static base::Result<std::unique_ptr<StandardStream>> open(Loop& loop, Filter filter = {});
     // Waits until stdout has taken everything that was written. Close the Stream before.
     ~StandardStream();
     StandardStream(const StandardStream&) = delete;
@@ -35,7 +38,7 @@ public:
     base::Result<void> finish();
 
 private:
-    StandardStream(std::unique_ptr<Stream> stream, int socket);
+    StandardStream(std::unique_ptr<Stream> stream, int socket, Filter filter);
 
     std::unique_ptr<Stream> stream_;
     std::atomic<int> write_error_ = 0;

@@ -22,7 +22,8 @@ class Addresses(WebMesh):
 
     def test_a_virtual_ip_never_leads_to_a_local_server(self):
         hosts = [self.at("a", "dig", "+short", kind, "mail.mesh.internal").stdout.strip() for kind in ("A", "AAAA")]
-        local = self.world.process("local", *self.net.inside("a"), sys.executable, "-m", "http.server", "-b", "::", GOOD)
+        local = self.world.process("local", *self.net.inside("a"), sys.executable, "-m", "http.server",
+                                   "-b", "::", GOOD)
         local.expected = (-15,)
 
         def reaches(host):

@@ -289,7 +289,7 @@ class Surroundings(WebMesh):
         self.assertEqual(self.curl(WEB), {"c:8001": 1})
 
         def statuses(*words):
-            return self.at("a", "curl", "-s", "-o", "/dev/null", "-o", "/dev/null", "-w", "%{http_code} ", *words).stdout
+            return self.at("a", "curl", "-s", *["-o", "/dev/null"] * 2, "-w", "%{http_code} ", *words).stdout
         self.assertEqual(statuses("http://web/apiary", "http://web/api?x"), "200 503 ")
         self.assertEqual(statuses("-H", "x-beta: yes", "http://web/", "http://web/"), "503 503 ")
         self.assertNotIn("200", statuses("--http2-prior-knowledge", "http://web/"))

@@ -96,7 +96,8 @@ class OldPrimary(Servers):
         self.start_redis("b", "--replicaof", "127.0.0.1", "9")
         self.register_redis()
         self.await_health("main", b="standby", c="up")
-        subscriber = self.world.process("subscriber", *self.net.inside("a"), "redis-cli", "-h", "main", "subscribe", "x")
+        subscriber = self.world.process("subscriber", *self.net.inside("a"), "redis-cli", "-h", "main",
+                                        "subscribe", "x")
         subscriber.wanted, subscriber.expected = True, (1,)
         until(lambda: "x" in self.run_at("c", "redis-cli", "pubsub", "channels"))
         self.run_at("b", "redis-cli", "replicaof", "no", "one")
@@ -128,7 +129,8 @@ class OldPrimary(Servers):
             self.start_redis(machine)
         self.register_redis()
         until(lambda: str(self.routers["a"].ask("services")).count("one of several primaries") == 2, 20)
-        self.assertIn("nobody knows which was promoted last", self.routers["a"].ask("explain", destination="main")["message"])
+        self.assertIn("nobody knows which was promoted last",
+                      self.routers["a"].ask("explain", destination="main")["message"])
         self.assertFalse(self.write_redis())
         self.run_at("b", "redis-cli", "replicaof", "127.0.0.1", "9")
         until(self.write_redis, 20, "a write")

@@ -17,8 +17,9 @@ import msgpack
 
 HERE = Path(__file__).resolve().parent
 CACHE = Path.home() / ".cache/jetway/pythons"
-# conda-forge has no packages for it yet. It gets this Python's msgpack without the C extension, as in the agent's zip.
-BARE_VERSION = "3.15"
+# They get this Python's msgpack without the C extension, as in the agent's zip. conda-forge has no packages for 3.15
+# yet, and an extension could turn the global lock of the free-threaded one on again.
+BARE_VERSIONS = ("3.14t", "3.15")
 PACKAGES = ["msgpack-python", "uvloop", "gevent"]
 
 
@@ -28,7 +29,8 @@ def skip(runtime: str, missing: str) -> None:
 
 
 def install(version: str) -> Path:
-    prefix = CACHE / version
+    prefix, is_bare = CACHE / version, version in BARE_VERSIONS
+    python = f"python-freethreading={version[:-1]}" if version.endswith("t") else f"python={version}"
     CACHE.mkdir(parents=True, exist_ok=True)
     with (CACHE / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -36,9 +38,8 @@ def install(version: str) -> Path:
             if not shutil.which("micromamba"):
                 skip(version, "micromamba, which installs Python from conda-forge")
             subprocess.run(["micromamba", "create", "--quiet", "--yes", "--prefix", prefix, "--override-channels",
-                            "-c", "conda-forge", f"python={version}", *([] if version == BARE_VERSION else PACKAGES)],
-                           check=True, timeout=600)
-            if version == BARE_VERSION:
+                            "-c", "conda-forge", python, *([] if is_bare else PACKAGES)], check=True, timeout=600)
+            if is_bare:
                 shutil.copytree(Path(msgpack.__file__).parent, prefix / f"lib/python{version}/site-packages/msgpack",
                                 ignore=shutil.ignore_patterns("*.so", "__pycache__"), dirs_exist_ok=True)
             (prefix / "finished").touch()

@@ -18,7 +18,7 @@ TEST_SUITE("base.plain_text") {
 
     TEST_CASE("what is inside the text stays") {
         CHECK(trimmed_text("p\u00E4ss  word\n\nnext") == "p\u00E4ss  word\n\nnext");
-        CHECK(trimmed_text("\xFF\xFExy") == "\xFF\xFExy");
+        CHECK(trimmed_text("\xFFxy") == "\xFFxy");
         CHECK(plain_text(" \r\n").empty());
     }
 }

@@ -22,21 +22,15 @@ TEST_SUITE("base.text_decoder") {
         }
     }
 
-    TEST_CASE("UTF-16 without a mark is known by its first line") {
-        CHECK(*decode_text("a\0\r\0\n\0b\0"sv) == "a\r\nb");
-        CHECK(*decode_text("\0a\0\n\0b"sv) == "a\nb");
-    }
-
     TEST_CASE("other bytes pass unchanged") {
         for (const std::string_view bytes :
-             {""sv, "\xFF"sv, "\xFF\xFExy"sv, "a\0b\xE9"sv, "a\0b\0"sv, "a\0b\nc\0"sv}) {
+             {""sv, "\xFF"sv, "a\0\n\0"sv, "\0a\0\n"sv, "a\0b\xE9"sv, "a\0b\0"sv, "a\0b\nc\0"sv}) {
             CHECK(*decode_text(bytes) == bytes);
         }
     }
 
     TEST_CASE("damaged UTF-16 and UTF-32 are refused with the cause") {
-        CHECK(decode_text("\xFF\xFEx\0y"sv).error().detail.find("ends within") !=
-              std::string::npos);
+        CHECK(decode_text("\xFF\xFEx\0y"sv).error().detail.find("half") != std::string::npos);
         CHECK(decode_text("\xFF\xFE\0\xDEx\0"sv).error().detail.find("half") != std::string::npos);
         CHECK(decode_text("\xFF\xFE\0\0x\0\0\0"sv).error().detail.find("UTF-32") !=
               std::string::npos);

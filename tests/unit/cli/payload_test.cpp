@@ -24,10 +24,11 @@ TEST_SUITE("cli.payload") {
         CHECK(packed("") == base::Bytes{0xa0});
     }
 
-    TEST_CASE("JSON may be UTF-16, and text in UTF-16 is refused with the cause") {
+    TEST_CASE("JSON may be UTF-16, and other data is never taken for that") {
         const std::string wide("\xFF\xFE\x37\0", 4);
         CHECK(packed(wide, true) == base::Bytes{7});
-        CHECK(pack_payload(wide, false, false).error().detail.starts_with("the data is UTF-16"));
+        CHECK(pack_payload(wide, false, false).error().detail.starts_with("the data is not UTF-8"));
+        CHECK(packed({"\1\0\n\0", 4}) == base::Bytes{0xa4, 1, 0, 10, 0});
     }
 
     TEST_CASE("invalid text and invalid JSON are usage errors") {

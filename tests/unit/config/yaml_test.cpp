@@ -176,6 +176,27 @@ TEST_SUITE("config.yaml") {
         CHECK(first_problem(read({"\xFF\xFEx\0:\0", 6})).find("UTF-16") != std::string::npos);
     }
 
+    TEST_CASE("a comment in JSON is ignored, and one between the brackets of YAML is named") {
+        const Read json = read(
+            "// head\n{ /* a */ \"a\": [\"x\", // b\n \"//y\", 1 // c\n ], \"b\": \"/* z */\"}");
+        REQUIRE(first_problem(json).empty());
+        CHECK(json.root->find("a")->items.size() == 3);
+        CHECK(json.root->find("a")->items[1].text == "//y");
+        CHECK(json.root->find("a")->items[2].text == "1");
+        CHECK(json.root->find("b")->text == "/* z */");
+        CHECK(first_problem(read("a: [x, // b\n y]")).find("not with `//`") != std::string::npos);
+        CHECK(read("a: [/*, //x]\nb: // c").root->find("a")->items.size() == 2);
+    }
+
+    TEST_CASE("brackets count toward the limits only outside of texts") {
+        const std::string many(200, '[');
+        const std::string texts = "a: \"\\\"" + many + "\"\nb: 'x''" + many + "'\nc: x" + many +
+                                  "\nd: |\n  " + many + "\n# " + many + "\n";
+        CHECK(first_problem(read(texts)).empty());
+        CHECK(first_problem(read(texts + "e: " + many))
+                  .starts_with("f:7:68: not valid YAML: nested"));
+    }
+
     TEST_CASE("a text cut short at any byte never throws") {
         const std::string text =
             "a: &x {k: [1, 'two', \"th\\nree\"]}\nb: *x\nc: |\n  block\n  text\n? d\n: !!str e\n";

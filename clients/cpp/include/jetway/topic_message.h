@@ -10,10 +10,10 @@
 namespace jetway {
 
 struct Subscribing {
-    bool latest = false;           // each topic's current value, and then always its newest
-    bool direct = false;           // this machine gets a copy of its own from each source
-    std::uint32_t ahead = 0;       // with `latest`: how many more messages may be on their way
-    bool wait_for_router = true;   // or else subscribe() throws `no-router` after Options::timeout
+    bool latest = false;          // each topic's current value, and then always its newest
+    bool direct = false;          // this machine gets a copy of its own from each source
+    std::uint32_t ahead = 0;      // with `latest`: how many more messages may be on their way
+    bool wait_for_router = true;  // or else subscribe() throws `no-router` after Options::timeout
 };
 
 struct TopicMessage {

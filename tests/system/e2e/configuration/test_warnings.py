@@ -47,7 +47,8 @@ class Warnings(AppliedMesh):
         first, _, third = map(self.register, ("v1", "v2", "v3"))
         self.succeeds(self.at("hub", "split", "web", "v1=100"))
         self.assertEqual(self.at("hub", "deregister", "web", third).stderr, "")
-        self.assertIn("v1, so its callers get another version with a share", self.at("hub", "deregister", "web", first).stderr)
+        self.assertIn("v1, so its callers get another version with a share",
+                      self.at("hub", "deregister", "web", first).stderr)
 
     def test_draining_the_last_instance_of_a_split(self):
         self.register("v1")

@@ -33,7 +33,10 @@ while True:
 ASK = """
 #include <netdb.h>
 #include <stdio.h>
-int main(int count, char** words) { struct addrinfo* all; printf(getaddrinfo(words[1], 0, 0, &all) ? "missed" : "found"); }
+int main(int count, char** words) {
+    struct addrinfo* all;
+    printf(getaddrinfo(words[1], 0, 0, &all) ? "missed" : "found");
+}
 """
 
 

@@ -199,4 +199,15 @@ inline Endpoint find_router() {
     return ours;
 }
 
+// A socket that has no name any more, but is found, is a mount of that one file.
+inline bool is_replaced_mount(const std::string& address) {
+    struct stat found {};
+    return ::stat(address.c_str() + (address.rfind("unix://", 0) == 0 ? 7 : 0), &found) == 0 &&
+           found.st_nlink == 0;
+}
+
+inline constexpr const char* replaced_mount =
+    "this is a mount of a socket that a restart of the router has replaced. Mount its folder "
+    "instead";
+
 }  // namespace jetway::detail

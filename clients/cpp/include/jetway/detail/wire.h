@@ -183,6 +183,10 @@ private:
     }
 
     JetwayError no_router(const std::string& why) const {
+        if (is_replaced_mount(endpoint_.text())) {
+            return JetwayError("no-router",
+                               "no router at " + endpoint_.text() + ": " + replaced_mount);
+        }
         return JetwayError("no-router",
                            "no router at " + endpoint_.text() + ": " + why +
                                ". Start one with `jetway run`, or name another in JETWAY_SOCKET");
