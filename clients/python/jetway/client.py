@@ -93,8 +93,8 @@ class Client:
         engine = self.engine()
         engine.owner = self
         waiter = engine.loop.create_future()
-        await self._end(engine.serve(name, handler, concurrency, weight, version, capabilities, timeout, waiter,
-                                     interrupt, tracebacks), waiter)
+        await self._end(engine, engine.serve(name, handler, concurrency, weight, version, capabilities, timeout,
+                                             waiter, interrupt, tracebacks), waiter)
 
     async def request(self, destination: str, data: Any = None, *, headers: Optional[Headers] = None,
                       timeout: Optional[float] = None) -> Envelope:
@@ -104,7 +104,7 @@ class Client:
         now = time.monotonic()
         call = engine.core.request(destination, data, trace.outgoing(headers), now,
                                    now + (self.timeout if timeout is None else timeout), waiter)
-        answer: Envelope = await self._end(call, waiter)
+        answer: Envelope = await self._end(engine, call, waiter)
         return answer
 
     def stream(self, destination: str, data: Any = None, *, parts: Any = None, headers: Optional[Headers] = None,
@@ -145,7 +145,7 @@ class Client:
         now = time.monotonic()
         call = engine.core.request(destination, data, trace.outgoing(headers), now,
                                    now + (self.timeout if timeout is None else timeout), waiter, gather=True)
-        answers: List[Envelope] = await self._end(call, waiter)
+        answers: List[Envelope] = await self._end(engine, call, waiter)
         return answers
 
     async def send(self, destination: str, data: Any = None, *, reply_to: Optional[str] = None, id: Any = None,
@@ -160,13 +160,13 @@ class Client:
             if sent is True:
                 return
             if sent is not False:
-                await self._end(sent, sent.waiter)
+                await self._end(engine, sent, sent.waiter)
                 return
         waiter = engine.loop.create_future()
         now = time.monotonic()
         call = engine.core.send(destination, data, reply_to, id, trace.outgoing(headers), now,
                                 now + (self.timeout if timeout is None else timeout), waiter)
-        await self._end(call, waiter)
+        await self._end(engine, call, waiter)
 
     async def send_many(self, destination: str, items: Iterable[Any], *, headers: Optional[Headers] = None,
                         timeout: Optional[float] = None) -> None:
@@ -179,7 +179,7 @@ class Client:
         engine = self.engine()
         waiter = engine.loop.create_future()
         deadline = time.monotonic() + (self.timeout if timeout is None else timeout)
-        await self._end(engine.core.send_many(batch, deadline, waiter), waiter)
+        await self._end(engine, engine.core.send_many(batch, deadline, waiter), waiter)
         await asyncio.sleep(0)  # a task that only sends must not keep the client from reading a HOLD
 
     async def publish(self, topic: str, data: Any = None) -> None:
@@ -224,7 +224,7 @@ class Client:
             await pubsub.call_on_loop(engine, pubsub.syncing(FLUSH, seconds))
         if handled:
             waiter = engine.loop.create_future()
-            await self._end(engine.core.flush_handled(deadline, waiter), waiter)
+            await self._end(engine, engine.core.flush_handled(deadline, waiter), waiter)
 
     def subscribe(self, filter: str, callback: Optional[Callable[[Message], Any]] = None, *, latest: bool = False,
                   direct: bool = False, ahead: int = 0, wait_for_router: bool = True) -> Subscription:
@@ -336,8 +336,7 @@ class Client:
         weakref.finalize(generator, id, self).atexit = False
         return generator
 
-    async def _end(self, call: Call, waiter: Any) -> Any:
-        engine = self.engine()
+    async def _end(self, engine: Engine, call: Call, waiter: Any) -> Any:
         engine.proceed()
         try:
             return await waiter
