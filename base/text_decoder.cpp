@@ -7,6 +7,12 @@
 
 namespace jetway::base {
 
+std::string_view take_line(std::string_view& text) {
+    const std::string_view line = text.substr(0, text.find('\n'));
+    text.remove_prefix(std::min(line.size() + 1, text.size()));
+    return line;
+}
+
 bool append_utf16(std::string& text, std::u16string_view units) {
     try {
         utf8::utf16to8(units.begin(), units.end(), std::back_inserter(text));

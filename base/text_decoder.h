@@ -29,6 +29,8 @@ private:
 Result<std::string> decode_text(std::string_view whole);
 // Call it for each line, because `cat` leaves the mark of every file.
 std::string_view without_mark(std::string_view line);
+// Removes the first line from `text` and returns it without its newline.
+std::string_view take_line(std::string_view& text);
 
 // For a program that doesn't read UTF-16.
 inline constexpr const char* utf16_remedy =

@@ -31,16 +31,10 @@ constexpr std::array<Lookalike, 11> lookalikes{{
     {"\u2013", "an en dash (U+2013): replace it with `-`"},
 }};
 
-std::string_view take_line(std::string_view& text) {
-    const std::string_view line = text.substr(0, text.find('\n'));
-    text.remove_prefix(std::min(line.size() + 1, text.size()));
-    return line;
-}
-
 std::string_view line_at(std::string_view text, int number) {
     std::string_view line;
     for (int i = 0; i < number; ++i) {
-        line = take_line(text);
+        line = base::take_line(text);
     }
     return line;
 }
@@ -189,7 +183,7 @@ void report_lookalikes(std::string_view text, Problems& problems) {
     const std::string normalized = normalize_text(text);
     std::string_view rest = normalized;
     for (int number = 1; !rest.empty(); ++number) {
-        const std::optional<Problem> found = find_lookalike(take_line(rest), number);
+        const std::optional<Problem> found = find_lookalike(base::take_line(rest), number);
         if (found && problems.empty()) {
             problems.warn({found->line, found->column}, found->text);
         } else if (found) {

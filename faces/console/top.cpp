@@ -4,6 +4,7 @@
 #include <cmath>
 #include <nlohmann/json.hpp>
 
+#include "base/text_decoder.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
 #include "faces/console/views.h"
@@ -103,9 +104,7 @@ Json topic_rates(const Span& span, const Json& after) {
 std::size_t widest_line(std::string_view text) {
     std::size_t widest = 0;
     while (!text.empty()) {
-        const std::string_view line = text.substr(0, text.find('\n'));
-        widest = std::max(widest, width(line));
-        text.remove_prefix(std::min(line.size() + 1, text.size()));
+        widest = std::max(widest, width(base::take_line(text)));
     }
     return widest;
 }

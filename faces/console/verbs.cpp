@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "base/near_miss.h"
+#include "base/text_decoder.h"
 #include "faces/console/commands.h"
 #include "faces/console/text.h"
 
@@ -378,11 +379,8 @@ std::string help_text() {
 std::string help_text(const Verb& verb) {
     std::string text = verb.usage() + "\n  " + verb.summary + "\n";
     for (std::string_view more = verb.more; !more.empty();) {
-        const std::size_t end = std::min(more.find('\n'), more.size() - 1) + 1;
-        text += "  " + std::string(more.substr(0, end));
-        more.remove_prefix(end);
+        text += "  " + std::string(base::take_line(more)) + "\n";
     }
-    text += text.back() == '\n' ? "" : "\n";
     for (const Option& option : verb.options) {
         text += "  " + option.name + (option.value.empty() ? "" : " " + option.value) + ": " +
                 option.summary + "\n";

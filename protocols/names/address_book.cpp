@@ -1,3 +1,4 @@
+#include "base/text_decoder.h"
 #include "protocols/names/address_book.h"
 
 #include <algorithm>
@@ -77,8 +78,7 @@ std::string AddressBook::text() const {
 
 void AddressBook::read(std::string_view text) {
     while (!text.empty() && names_.size() < most) {
-        const std::string_view line = text.substr(0, text.find('\n'));
-        text.remove_prefix(std::min(text.size(), line.size() + 1));
+        const std::string_view line = base::take_line(text);
         const std::size_t space = line.find(' ');
         if (space == std::string_view::npos) {
             continue;

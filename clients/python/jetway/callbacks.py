@@ -86,7 +86,8 @@ class Callbacks:
                     self._waiting.append([function, self._failures, 1])
             call = self._call = start_task(self._loop, self._run(function, argument))
             await outlast(call)
-            if (error := asyncio.CancelledError() if call.cancelled() else call.exception()) is not None:
+            error = asyncio.CancelledError() if call.cancelled() else call.exception()
+            if error is not None and not isinstance(error, SystemExit):  # with exit(), the program has reacted
                 name = getattr(function.function, "__name__", "a callback")
                 self._log(logging.ERROR, f"callback {name}", f"{name} raised {type(error).__name__}", error)
                 self._untaken = self._untaken or (argument if is_failure else None)

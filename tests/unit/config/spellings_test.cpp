@@ -119,8 +119,9 @@ TEST_SUITE("config.spellings") {
     }
 
     TEST_CASE("a comment with slashes and a Markdown fence are named") {
-        check_refused("// mesh\n{\"machines\": {}}",
+        check_refused("// mesh\nmachines:\n  a: {}\n",
                       "f:1:1: not valid YAML: a comment starts with `#`");
+        CHECK(testing::valid("// mesh\n{\"machines\": {\"a\": {}}}").machines.size() == 1);
         check_refused("```yaml\nmachines:\n```\n", "Markdown");
     }
 

@@ -103,9 +103,9 @@ TEST_SUITE("http.message") {
                        {"set-cookie", "b=2"}};
         const base::Bytes headers = headers_of(head);
         CHECK(*envelope::json_text(headers) ==
-              R"({":status":"200","date":"today","link":"a, é","set-cookie":"a=1\nb=2"})");
+              R"({":status":"200","date":"today","link":"a, �","set-cookie":"a=1\nb=2"})");
         CHECK(fields_of(headers, {}) == Fields{{"date", "today"},
-                                               {"link", "a, é"},
+                                               {"link", "a, \uFFFD"},
                                                {"set-cookie", "a=1"},
                                                {"set-cookie", "b=2"}});
     }
