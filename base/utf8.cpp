@@ -31,9 +31,8 @@ std::string_view utf8_prefix(std::string_view text, std::size_t bytes_max) {
 }
 
 bool is_utf8(std::string_view text) {
-    const char* const end = text.data() + text.size();
     const auto is_high = [](char c) { return static_cast<std::uint8_t>(c) >= 0x80; };
-    return utf8::is_valid(std::find_if(text.data(), end, is_high), end);
+    return utf8::is_valid(std::ranges::find_if(text, is_high), text.end());
 }
 
 std::string as_utf8(std::string_view text) {

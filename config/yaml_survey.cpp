@@ -66,9 +66,10 @@ bool is_json_object(std::string_view text, std::size_t last_closing) {
             at = std::min(text.find_first_not_of(" \t\n", at), text.size());
             at = end_of_comment(text, at, last_closing);
         }
-        if (at == text.size() || text[at++] != wanted) {
+        if (!text.substr(at).starts_with(wanted)) {
             return false;
         }
+        ++at;
     }
     return true;
 }
@@ -91,7 +92,8 @@ std::optional<Problem> survey(std::string& text) {
         const char c = text[at];
         if (c == '#') {
             next = text.find('\n', at);
-        } else if (c == '/' && is_json && (next = end_of_comment(text, at, last_closing)) > at) {
+        } else if (c == '/' && is_json && end_of_comment(text, at, last_closing) > at) {
+            next = end_of_comment(text, at, last_closing);
             std::replace_if(
                 &text[at], &text[next], [](char one) { return one != '\n'; }, ' ');
         } else if (depth > 0 &&

@@ -232,10 +232,10 @@ class Client:
         timeout = FOREVER if wait_for_router and not self._client.closed else self._client.timeout
         subscription = Subscription(state, self._call, timeout)
         if callback is not None:
-            def start() -> None:
+            def start(function: Callable[[Message], Any] = callback) -> None:
                 engine = self._client.engine()
                 engine.owner = self
-                pubsub.start_delivery(engine, state, callback)
+                pubsub.start_delivery(engine, state, function)
             self._on_thread(start)
         return subscription
 

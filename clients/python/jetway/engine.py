@@ -602,7 +602,7 @@ class Engine:
                 if function.on_loop:
                     await call_in_own_context(callback, message, on_wait)
                 elif inspect.isawaitable(work := await self.in_thread(callback, message)):
-                    await call_in_own_context(lambda _: work, None, on_wait)
+                    await call_in_own_context(lambda given: given, work, on_wait)
             except (GeneratorExit, asyncio.CancelledError):
                 raise
             except BaseException as error:

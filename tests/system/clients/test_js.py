@@ -52,7 +52,7 @@ class Installed(TestCase):
             self.assertTrue(shutil.which(program), f"no {program}: scripts/setup installs it")
         self.install()
         (host, (port,)), = free_addresses(1)
-        (deployment,), (service, request) = blocks("yaml"), blocks("js")
+        (deployment,), (service, request, _) = blocks("yaml"), blocks("js")
         file = self.world.write("deployment.yml", deployment.replace("127.0.0.1:9100", f"{host}:{port}")
                                 .replace(":8000", ":*"))
         router, = self.world.routers(file, ["alpha"])

@@ -134,13 +134,13 @@ class Line(Programs, TestCase):
 
     def test_a_listener_that_cannot_print_ends_and_leaves_the_messages_to_its_successor(self):
         unread, closed_pipe = os.pipe()
-        os.close(unread)
-        with open(closed_pipe, "w") as pipe, open("/dev/full", "w") as full:
+        with open(unread) as reader, open(closed_pipe, "w") as pipe, open("/dev/full", "w") as full:
             for name, output, exit_code in ("piped", pipe, 0), ("full", full, 1):
                 listener = self.world.stack.enter_context(subprocess.Popen(
                     [BINARY, "listen", name, "--socket", self.last.socket], stdout=output, stderr=subprocess.DEVNULL))
                 self.world.stack.callback(listener.kill)
                 self.await_instances(self.first, name, 1)
+                reader.close()
                 self.sender.send_many(name, range(10))
                 self.assertEqual(listener.wait(TIMEOUT), exit_code)
                 self.serve(name)

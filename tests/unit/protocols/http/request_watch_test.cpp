@@ -27,11 +27,12 @@ TEST_SUITE("http.request_watch") {
             "POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n14\r\n" + bad + "\r\n0\r\n\r\n" +
             upgrade;
         const std::string http2 = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\1\2\3";
+        const std::string upgraded = upgrade + "\x81" + bad;
         for (const std::size_t piece : {1U, 7U, 1'000U}) {
             CAPTURE(piece);
             CHECK(watched(good, piece) == good);
             CHECK(watched(good + bad, piece) == good + "!");
-            CHECK(watched(upgrade + "\x81" + bad, piece) == upgrade + "\x81" + bad);
+            CHECK(watched(upgraded, piece) == upgraded);
             CHECK(watched(upgrade + http2, piece) == upgrade + "!");
             CHECK(watched("GET /" + std::string(40'000, 'x'), piece) == "!");
         }
