@@ -202,6 +202,9 @@ std::vector<Setting> make_settings() {
             "calls.wait", Time{seconds(0), hours(24)}, FIELD(router.wait),
             "How long calls [wait](correctness.md#wait-for-a-service) for a service that has no "
             "instance. A member that has the default takes the issuer's value."),
+        setting("outbox.size", Size{1024 * KiB, 1024 * GiB}, FIELD(router.outbox_size),
+                "Bytes of [durable messages](durable.md) and dead letters that the router keeps on "
+                "its disk."),
         setting("balance.request_timeout", Time{milliseconds(10), hours(1)},
                 FIELD(router.request_timeout),
                 "How long a request without an answer counts as in flight, for `least-conn`."),

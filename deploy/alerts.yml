@@ -149,3 +149,22 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Callers avoid an instance of {{ $labels.service }}, because it fails."
+
+      - alert: JetwayDeadLetters
+        expr: jetway_outbox_dead_letters > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has dead letters: see `jetway outbox list --dead`."
+
+      # Raise the limit if sites are usually offline for longer.
+      - alert: JetwayOutboxOld
+        expr: jetway_outbox_oldest_seconds > 3600
+        labels: {severity: warning}
+        annotations:
+          summary: "A durable message has waited at {{ $labels.instance }} for over an hour."
+
+      - alert: JetwayOutboxFullOrBroken
+        expr: jetway_outbox_bytes > 0.75 * jetway_outbox_capacity_bytes or jetway_outbox_broken == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The outbox of {{ $labels.instance }} is nearly full, or its file fails."

@@ -11,6 +11,8 @@ namespace jetway::envelope {
 inline constexpr std::size_t max_name = 128;                  // characters
 inline constexpr std::size_t max_address = 2 * max_name + 1;  // `service@machine`
 inline constexpr std::string_view client_prefix = "client-";
+// A router sends the messages that it keeps on its disk from this address, with its machine.
+inline constexpr std::string_view keeper_prefix = "client-outbox@";
 
 // The parts of an address, as views. They may be malformed.
 struct Address {

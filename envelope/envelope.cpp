@@ -144,6 +144,9 @@ const char* read_entry(Cursor& cursor, EnvelopeView& view, bool last, bool& ends
                                     "`destination` must be an address");
             }
             break;
+        case durable_key.size():
+            view.is_durable = view.is_durable || key == durable_key;
+            break;
         default:
             break;
     }

@@ -11,6 +11,9 @@
 
 namespace jetway::envelope {
 
+// With this key, a program asks its router to keep the message. Its value is a lifetime in ms, or 0.
+inline constexpr std::string_view durable_key = "jetway:durable";
+
 // Views into a body, valid as long as its bytes. `id`, `in_reply_to`, `headers`, `error` and `data`
 // are raw msgpack values, empty if the key is missing. The router never reads `data`.
 struct EnvelopeView {
@@ -26,6 +29,7 @@ struct EnvelopeView {
     std::uint32_t timeout_ms = 0;  // how long the sender still waits for the answer
     std::uint32_t timeout_at = 0;  // its offset in the body; 0 if the key is missing
     std::uint32_t entries = 0;     // number of the map's keys
+    bool is_durable = false;       // it has durable_key
     std::size_t first_entry = 0;   // offset of the map's first key in the body
 
     // Where answers and error envelopes go; empty if nowhere.

@@ -334,7 +334,7 @@ void append_hello(base::Bytes& to, const Hello& hello) {
                (hello.backlog ? 1U : 0U) + (hello.topics ? 1U : 0U) + (hello.flows ? 1U : 0U) +
                (hello.outcomes ? 1U : 0U) + (hello.earlier == 0 ? 0U : 1U) +
                (hello.release.empty() ? 0U : 1U) + (has_flags ? neighbour_flags.size() : 0U) +
-               (hello.seeds.empty() ? 0U : 1U));
+               (hello.seeds.empty() ? 0U : 1U) + (hello.outbox ? 1U : 0U));
     packer.text("protocol").array(hello.protocol.size());
     for (const std::uint64_t version : hello.protocol) {
         packer.number(version);
@@ -381,6 +381,9 @@ void append_hello(base::Bytes& to, const Hello& hello) {
     }
     if (hello.backlog) {
         packer.text("backlog").boolean(true);
+    }
+    if (hello.outbox) {
+        packer.text("outbox").boolean(true);
     }
     if (hello.outcomes) {
         packer.text("outcomes").boolean(true);

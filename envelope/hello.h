@@ -52,6 +52,7 @@ struct Hello {
     bool topics = false;      // the sender understands TOPIC
     bool flows = false;       // the sender understands SETTLED, FLOW and PROGRESS
     bool outcomes = false;    // it also understands RECALL, ASKED and the fate `queued`
+    bool outbox = false;      // this router takes durable messages
     std::uint64_t earlier = 0;  // envelopes that earlier connections of this session have brought
     std::string program{};      // the name of a client's program, for people
     std::string release{};      // of a router; empty if that is older than oldest_release

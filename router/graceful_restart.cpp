@@ -250,7 +250,9 @@ void GracefulRestart::take_over(Handover handover, base::Duration age, base::Ins
     }
     of_.forwarding.delivery.restore(std::move(handover.delivery), handover.incarnation, age, now);
     for (LeftEnvelope& envelope : handover.envelopes) {
-        if (age >= ClientSessions::lifetime) {  // another program may get the number of its sender
+        // Another program may get the number of its sender.
+        if (age >= ClientSessions::lifetime &&
+            envelope.delivery.report_to.kind != ReportTo::Kind::keeper) {
             envelope.delivery.report_to = {};
         }
         const base::Duration watch_time =

@@ -169,6 +169,7 @@ void LocalClients::on_hello(Connection& connection, const envelope::Hello& hello
     }
     ours.flows = connection.forwarding.flows.is_on = has_flows && ours.backlog;
     if (ours.flows) {
+        ours.outbox = true;
         connection.forwarding.flows.has_outcomes = hello.outcomes;
         by_session_[{connection.session, connection.owner}] = connection.terminal.id();
         const bool goes_on = of_.forwarding.delivery.on_connected(connection) && before;

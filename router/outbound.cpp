@@ -74,7 +74,8 @@ void add_outbound_jobs(Outbound& all, const Farm& farm) {
 
 Outbound Outbound::of(const Router& router, base::Instant opened_until) {
     Outbound all{.has_envelopes = router.forwarding().backpressure.held().waiting() > 0 ||
-                                  router.forwarding().delivery.has_messages_under_way()};
+                                  router.forwarding().delivery.has_messages_under_way(),
+                 .durable_messages = router.outbox().totals()[outbox::Shelf::waiting].count};
     add_outbound_streams(all, router.stream_ends(), opened_until);
     add_outbound_links(all, router);
     add_outbound_jobs(all, router.farm());

@@ -22,9 +22,10 @@ struct Outbound {
     std::size_t connections = 0;  // that have a backlog, or whose end has not arrived
     bool awaits_reply =
         false;  // an ACK of small envelopes, or the close of a server that has everything
-    bool has_envelopes = false;   // that a shutdown would not deliver in its own time
-    bool has_transfer = false;    // a job or an answer is known to move, here or at a relay
-    bool has_owned_jobs = false;  // hairpins without an outcome, or queued jobs
+    bool has_envelopes = false;          // that a shutdown would not deliver in its own time
+    bool has_transfer = false;           // a job or an answer is known to move, here or at a relay
+    bool has_owned_jobs = false;         // hairpins without an outcome, or queued jobs
+    std::uint64_t durable_messages = 0;  // that wait in the outbox
 };
 
 struct Dropped {

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "envelope/address.h"
+#include "envelope/digest.h"
 #include "envelope/hello.h"
 
 namespace jetway::router {
@@ -31,6 +32,12 @@ base::Duration longest_round_trip(const NeighbourTable& neighbours, const Machin
     neighbours.for_each(
         [&longest](const Neighbour& one) { longest = std::max(longest, one.round_trip); });
     return longest;
+}
+
+// Handlers see it, so it must not show the secret of flows.
+std::uint64_t call_secret(const Options& options, base::Random random) {
+    return envelope::first_of_sha256(base::as_bytes(
+        "calls " + std::to_string(options.flow_secret) + " " + std::to_string(random.next())));
 }
 
 }  // namespace
@@ -90,6 +97,7 @@ Router::Router(Options options, base::Random random, base::Instant now,
                      [this] { refresh(); },
                      std::bind_front(&Router::record, this)},
                     base::Random(~base::Random(random).next())),
+      outbox_(forwarding_, records_, feed_.reports(), call_secret(options_, random)),
       history_(options_.history, now),
       requests_({options_,
                  gossip_,
@@ -114,7 +122,8 @@ Router::Router(Options options, base::Random random, base::Instant now,
                  &stream_ends_,
                  &records_,
                  &direct_paths_,
-                 &topics_},
+                 &topics_,
+                 &outbox_},
                 forwarding_) {
     calls_.attach(farm_);
     forwarding_.delivery.on_outcome(
@@ -670,6 +679,7 @@ void Router::refresh() {
     announce_services();
     has_new_domains_ = has_new_domains_ || domains != table_.domains_version();
     forwarding_.on_table_changed(now_);
+    outbox_.on_table_changed(now_);
     for (const LinkId link : peering_.suspects()) {
         forwarding_.forwarder.reroute(*peering_.neighbours().find(link), now_);
     }
@@ -774,7 +784,8 @@ base::Instant Router::next_deadline() const {
                      table_.next_expiry(),
                      records_.roles().next_deadline(),
                      records_.next_deadline(),
-                     topics_.next_deadline(now_)});
+                     topics_.next_deadline(now_),
+                     outbox_.next_deadline()});
 }
 
 // Adds the reports about routes, holds, refusals and gossip, and turns all reports of this turn
@@ -812,6 +823,7 @@ void Router::end_turn(base::Instant now) {
     for (const std::string& machine : records_.take_revoked()) {
         availability_.machines().on_revoked(machine, now);
         table_.review_expected();
+        outbox_.on_revoked(machine);
         stream_transport_.cut_off(machine, {"forbidden", machine + " is revoked"});
     }
     direct_paths_.turn();
@@ -856,8 +868,12 @@ void Router::end_turn(base::Instant now) {
     if (may_wait || forwarding_.waiting() > 0 || !forwarding_.backpressure.empty() || may_reroute ||
         peering_.neighbours().has_tunnels() || forwarding_.delivery.next_deadline() <= now ||
         availability_.returning().needs_update(gossip_, now) ||
-        table_.backlog(services_) > most_changes) {
+        table_.backlog(services_) > most_changes || !outbox_.queues().empty()) {
         refresh();
+    }
+    if (outbox_.next_deadline() <= now) {
+        refresh();
+        outbox_.turn(now);
     }
     forwarding_.turn(now);
     collect_events();
@@ -910,6 +926,7 @@ Router::Effects Router::take_effects() {
     effects.tunnels = tunnels_.take_opens();
     effects.direct_dials = direct_paths_.take_dials();
     effects.streams = stream_ends_.take_effects();
+    effects.has_disk_job = outbox_.has_job();
     effects.has_new_state = records_.take_changed();
     effects.has_new_state |= std::exchange(has_new_state_, false);
     effects.has_new_domains = std::exchange(has_new_domains_, false);
@@ -948,6 +965,10 @@ void Router::reconfigure(Options options, base::Instant now) {
                      !records_.roles().own_claims().is_ephemeral;
     std::swap(options_, options);
     forwarding_.on_options_changed(options_.access != options.access, now);
+    if (options_.access != options.access) {
+        outbox_.on_new_rules(now);
+    }
+    outbox_.on_table_changed(now);
     gossip_.set_options(options_.gossip, now);
     set_gossip_rules();
     connections_.for_each([this](Connection& connection) {

@@ -42,6 +42,7 @@
 #include "router/links/traffic.h"
 #include "router/links/tunnels.h"
 #include "router/local_clients.h"
+#include "router/outbox/outbox.h"
 #include "router/pools/farm.h"
 #include "router/services/local_services.h"
 #include "router/stream_ends/stream_ends.h"
@@ -96,6 +97,7 @@ public:
         bool has_new_document = false;
         std::vector<DirectDial> direct_dials;
         bool has_new_roles = false;  // so the access rules may give other verdicts
+        bool has_disk_job = false;   // see Outbox::take_job()
     };
     Effects take_effects();
 
@@ -107,7 +109,7 @@ public:
     bool has_only_streamed() const {
         return !has_news_ && forwarding_.is_idle() && calls_.is_idle() && farm_.is_idle() &&
                !paths_.has_news() && !tunnels_.has_opens() && !feed_.has_reports() &&
-               topics_.is_idle();
+               topics_.is_idle() && outbox_.is_idle();
     }
     // Does only the byte streams' part of a turn. A whole turn must follow by streaming_deadline(),
     // because direct links learn of the traffic there.
@@ -310,6 +312,13 @@ public:
     }
     const DirectPaths& direct_paths() const { return direct_paths_; }
 
+    // For the daemon, which has the outbox's disk.
+    outbox::Outbox& outbox(base::Instant now) {
+        begin_call(now);
+        return outbox_;
+    }
+    const outbox::Outbox& outbox() const { return outbox_; }
+
     // See MeshRecords.
     base::Result<void> revoke(const envelope::Revocation& revocation, base::Instant now) {
         begin_call(now);
@@ -469,6 +478,7 @@ private:
     Topics topics_;
     StreamEnds stream_ends_;
     DirectPaths direct_paths_;
+    outbox::Outbox outbox_;
     History history_;
     Requests requests_;
     std::function<void(std::string_view)> watch_;

@@ -7,6 +7,7 @@ void Router::announce_stop(base::Instant now) {
     begin_call(now);
     restart_.begin_stop(now);
     availability_.announce_stop();
+    outbox_.stop();
     forwarding_.on_table_changed(now);
     stream_ends_.send_callers_back();
     direct_paths_.announce_stop();
@@ -47,6 +48,7 @@ bool Router::hand_over_clients(base::Instant now) {
 }
 
 Handover Router::take_handover(base::Instant now) {
+    outbox_.end(now);
     Handover handover = restart_.take_handover(now);
     handover.topics = topics_.hand_over();
     return handover;
@@ -58,6 +60,15 @@ void Router::take_over(Handover handover, base::Duration age, base::Instant now)
         topics_.take_over(std::move(handover.topics), handover.incarnation);
     }
     restart_.take_over(std::move(handover), age, now);
+    for (const auto& [id, job] : farm_.jobs().owned().jobs()) {
+        outbox_.inherit(job.report_to);
+    }
+    for (const auto& [id, job] : farm_.jobs().gate().fates().store().awaited) {
+        outbox_.inherit(job.report_to);
+    }
+    for (const WaitingQueue::Entry& entry : forwarding_.route_wait.entries()) {
+        outbox_.inherit(entry.transit.delivery.report_to);
+    }
 }
 
 void Router::begin_shutdown(base::Instant now) {
@@ -76,7 +87,8 @@ void Router::begin_shutdown(base::Instant now) {
 }
 
 bool Router::drained() const {
-    bool empty = forwarding_.waiting() == forwarding_.delivery.lanes().waiting();
+    bool empty =
+        forwarding_.waiting() == forwarding_.delivery.lanes().waiting() && outbox_.is_flushed();
     connections_.for_each([&](const Connection& connection) {
         const terminal::Terminal& terminal = connection.terminal;
         empty = empty && (terminal.for_streams() || terminal.output().size() == 0);

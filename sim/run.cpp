@@ -5,6 +5,7 @@
 #include "sim/checks/recovery.h"
 #include "sim/faults/faults.h"
 #include "sim/workloads/broken_delivery.h"
+#include "sim/workloads/durable_messages.h"
 #include "sim/workloads/lagging_consumers.h"
 #include "sim/workloads/map_batch.h"
 #include "sim/workloads/message_load.h"
@@ -368,7 +369,7 @@ std::vector<std::string> Totals::unmet_pairs() const {
 
 Outcome run(std::uint64_t seed, const RunOptions& options) {
     Outcome outcome = Run(seed, options).run();
-    for (const auto run_delivery : {run_broken_delivery, run_lagging_consumers}) {
+    for (const auto run_delivery : {run_broken_delivery, run_lagging_consumers, run_durable_messages}) {
         if (outcome.violation.empty() && options.works.empty()) {
             PipelineOutcome delivery = run_delivery(seed, options.story);
             if (!delivery.violation.empty()) {

@@ -208,8 +208,8 @@ void AgentDeparture::deliver(const RouterOrder& order) {
     if (verdict == settles) {
         return;
     }
-    if (verdict == awaits_bytes ||
-        !outbound.has_owned_jobs) {  // the jobs may need a service of this machine
+    if ((verdict == awaits_bytes || !outbound.has_owned_jobs) &&
+        outbound.durable_messages == 0) {  // those may need a service of this machine
         drain();
     }
     if (now - delivering_since_ >= notice_delay && std::exchange(announced_, verdict) != verdict) {
@@ -251,7 +251,16 @@ void AgentDeparture::report_dropped() const {
                  console::format_plural(incoming_.size(), "open connection") +
                  " to its servers: see --drain-timeout");
     }
-    member_.board.has_dropped = !dropped.text().empty() || active_requests_ > 0;
+    const router::outbox::Stocks& left = server_.router().outbox().totals();
+    const std::uint64_t waiting = left[router::outbox::Shelf::waiting].count;
+    const std::uint64_t dead = left[router::outbox::Shelf::dead].count;
+    if (waiting + dead > 0) {
+        complain("the agent leaves " + console::format_plural(waiting, "durable message") +
+                 " and " + console::format_plural(dead, "dead letter") +
+                 " in its outbox. They are lost unless it starts again with the same --state");
+    }
+    member_.board.has_dropped =
+        !dropped.text().empty() || active_requests_ > 0 || waiting + dead > 0;
 }
 
 }  // namespace jetway::cli

@@ -187,10 +187,12 @@ FinalDelivery::Verdict FinalDelivery::step(const RouterOrder& order,
     constexpr base::Duration reply_timeout = std::chrono::seconds(2);
     constexpr base::Duration long_stall_timeout = std::chrono::minutes(1);
     const bool awaits_jobs = order.awaits_jobs && (outbound.has_owned_jobs || runs_jobs);
-    const bool has_bytes =
-        outbound.connections > 0 || outbound.has_envelopes || outbound.has_transfer;
+    const bool has_bytes = outbound.connections > 0 || outbound.has_envelopes ||
+                           outbound.has_transfer || outbound.durable_messages > 0;
     progress_.on_sent(outbound.sent_bytes, now);
-    if (awaits_jobs || outbound.has_transfer) {
+    const bool has_delivered =
+        std::exchange(durable_messages_, outbound.durable_messages) > outbound.durable_messages;
+    if (awaits_jobs || outbound.has_transfer || has_delivered) {
         progress_.on_progress(now);
     }
     if (order.is_hurried) {

@@ -123,7 +123,8 @@ public:
 private:
     base::ProgressWatch progress_;
     base::Duration drain_timeout_;
-    base::Instant pending_at_;  // when something was last under way
+    base::Instant pending_at_;            // when something was last under way
+    std::uint64_t durable_messages_ = 0;  // at the last step
     bool was_pending_ = false;
 };
 

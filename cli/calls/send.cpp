@@ -35,6 +35,7 @@ struct OutgoingEnvelope {
     std::uint64_t count = 1;
     bool awaits_outcomes = true;
     std::optional<base::Duration> timeout{};  // for those, if the user has given one
+    std::optional<base::Duration> lifetime{};  // if it is durable; zero: no end
 };
 
 // DEST, --reply-to, --header and --count.
@@ -51,6 +52,8 @@ struct SendOptions {
     PayloadOptions payload;
     OutgoingEnvelope envelope;
     bool has_no_wait = false;
+    bool is_durable = false;
+    base::Duration expires{};
 };
 
 std::optional<base::Duration> given_timeout(const CLI::App& verb, const RouterOptions& options) {
@@ -88,7 +91,9 @@ int run_send(const SendOptions& options) {
     }
     // A pool cancels the jobs of a caller that ends, but not its hairpins. `echo` drops answers.
     OutgoingEnvelope what = options.envelope;
-    if (what.reply_to.empty() && !envelope::split_address(what.destination).everywhere() &&
+    if (options.is_durable) {
+        what.lifetime = options.expires;
+    } else if (what.reply_to.empty() && !envelope::split_address(what.destination).everywhere() &&
         may_be_pool(*client, what, options.router.timeout)) {
         what.reply_to = "echo";
     }
@@ -100,7 +105,9 @@ int run_send(const SendOptions& options) {
 
 int send_one_way(client::Client& client, const OutgoingEnvelope& what, const base::Bytes& data) {
     constexpr std::size_t window = std::size_t{64} << 10U;  // bytes
-    warn_if_refused(client, what.reply_to, "no-route", "the answer may not reach " + what.reply_to);
+    if (!what.lifetime) {
+        warn_if_refused(client, what.reply_to, "no-route", "the answer may not reach " + what.reply_to);
+    }
     base::Error refusal;
     std::uint64_t refused = 0;
     bool may_have_run = false;
@@ -126,10 +133,11 @@ int send_one_way(client::Client& client, const OutgoingEnvelope& what, const bas
         base::Bytes id;
         envelope::Packer(id).number(++sent);
         fields.id = id;
-        client.send(fields);
+        client.send(fields, what.lifetime);
         client.runtime().wait_until([&] { return client.unsent() < window; }, base::never);
     }
-    const base::Result<void> settled = what.awaits_outcomes
+    const base::Result<void> settled = what.lifetime ? client.await_stored()
+                                       : what.awaits_outcomes
                                            ? client.await_outcomes(what.timeout)
                                            : client.await_room(what.destination, data.size());
     client.set_events({});
@@ -146,7 +154,9 @@ int send_one_way(client::Client& client, const OutgoingEnvelope& what, const bas
     if (may_have_run && envelope::split_address(what.destination).everywhere()) {
         return exit_some_missing;
     }
-    print_call_hint(client, what.destination, refusal.code);
+    if (!what.lifetime) {
+        print_call_hint(client, what.destination, refusal.code);
+    }
     return exit_code;
 }
 
@@ -173,11 +183,14 @@ void add_send(CLI::App& verb, Context& context) {
         "answer's handler has. The command waits until --timeout, or by default until no\n"
         "outcome has come for 30 s. It then exits with 5, and the message can still run.\n"
         "With @* or @**, the exit code is 7 if a listener has failed or was missed.\n\n"
-        "A pool runs the job after this command has ended, and drops its answer.\n\n"
+        "A pool runs the job after this command has ended, and drops its answer.\n"
+        "With --durable, exit code 0 means that the message is on the router's disk. The\n"
+        "router delivers it, however long that takes: see `jetway outbox`.\n\n"
         "Examples:\n"
         "  jetway send display-server 'hello'\n"
         "  jetway send gpu-server --file frame.bin --raw --reply-to display-server@machine-a\n"
         "  echo '{\"n\": 1}' | jetway send parser-server --json-data --header trace=on\n"
+        "  jetway send valve@truck-7 close --durable --expires 1h\n"
         "  jetway send log-server@* 'to every machine that has one'\n"
         "  jetway send events@** 'to every instance'");
     const auto options = std::make_shared<SendOptions>();
@@ -185,6 +198,10 @@ void add_send(CLI::App& verb, Context& context) {
     add_payload(verb, options->payload);
     verb.add_flag("--no-wait", options->has_no_wait,
                   "exit once the router has the message, without its outcome");
+    verb.add_flag("--durable", options->is_durable, "store it on this machine until it is handled")
+        ->excludes("--no-wait");
+    add_duration(verb, "--expires", options->expires, "make it a dead letter if it has waited so long")
+        ->needs("--durable");
     verb.add_flag("--paced")->group("");  // it is always paced
     add_router_options(verb, options->router);
     verb.callback([options, &verb, &context] {

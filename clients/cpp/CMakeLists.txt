@@ -48,7 +48,7 @@ function(jetway_client_for_tests name)
 endfunction()
 
 if(JETWAY_CLIENT_EXAMPLES)
-  foreach(example service request own_loop)
+  foreach(example service request own_loop durable)
     jetway_client_program(jetway-example-${example} examples/${example}.cpp)
     target_link_libraries(jetway-example-${example} PRIVATE jetway::compiled)
   endforeach()

@@ -9,7 +9,7 @@
 #              -v "$PWD/deployment.yml:/etc/jetway/deployment.yml:ro" -e JETWAY_MACHINE=machine-a jetway
 
 FROM debian:bookworm-slim AS runtime
-ARG LIBRARIES="libc-ares2 libedit2 libspdlog1.10 libssl3 libutf8proc2 libuv1 libyaml-cpp0.7"
+ARG LIBRARIES="libc-ares2 libedit2 libspdlog1.10 libsqlite3-0 libssl3 libutf8proc2 libuv1 libyaml-cpp0.7"
 RUN dpkg --status $LIBRARIES >/dev/null 2>&1 \
  || { apt-get update && apt-get install -y --no-install-recommends $LIBRARIES && rm -rf /var/lib/apt/lists/*; }
 RUN groupadd --gid 10001 jetway \

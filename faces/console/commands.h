@@ -23,6 +23,7 @@ Made make_ledger(const Words& words);
 Made make_members(const Words& words);
 Made make_pools(const Words& words);
 Made make_topics(const Words& words);
+Made make_outbox(const Words& words);
 Made make_decisions(const Words& words);
 Made make_config(const Words& words);
 Made make_doctor(const Words& words);

@@ -12,6 +12,7 @@
 #include "faces/console/doctor_mesh.h"
 #include "faces/console/doctor_servers.h"
 #include "faces/console/fields.h"
+#include "faces/console/outbox_views.h"
 #include "faces/console/revocation_count.h"
 #include "faces/console/text.h"
 #include "faces/console/topic_views.h"
@@ -55,6 +56,7 @@ public:
             find_in_events(router, normal_, found_);
             find_jobs_of_departed(router, found_);
             find_topic_troubles(router, found_);
+            find_outbox_troubles(router, found_);
             catalog(router);
             settings(router);
             certificate(router);

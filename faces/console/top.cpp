@@ -186,6 +186,7 @@ Json rates(const Json& before, const Json& after) {
             {"waiting", number_at(envelopes, "waiting")},
             {"messages", object_at(after, "messages")},
             {"topics", topic_rates(span, after)},
+            {"outbox", object_at(after, "outbox")},
             {"queuedBytes", queued},
             {"streams", number_at(streams, "open")},
             {"streamBytesPerSecond", span.rate(streams_then, streams, "sentBytes") +
@@ -207,6 +208,7 @@ std::string top_text(const std::vector<Json>& routers, bool colour, std::size_t 
     Json refusals = Json::array();
     Json messages = Json::array();
     Json topics = Json::array();
+    Json outboxes = Json::array();
     for (const Json& router : routers) {
         const std::string machine = text_at(router, "machineId");
         Json& row = machines.emplace_back(router);
@@ -225,6 +227,12 @@ std::string top_text(const std::vector<Json>& routers, bool colour, std::size_t 
         }
         if (const Json& own = object_at(router, "topics"); !own.empty()) {
             topics.emplace_back(own)["router"] = machine;
+        }
+        if (const Json& own = object_at(router, "outbox"); number_at(own, "bytes") > 0) {
+            Json& outbox = outboxes.emplace_back(own);
+            outbox["router"] = machine;
+            outbox["oldest"] = format_age(number_at(own, "oldestMs"));
+            outbox["dead"] = number_at(own, "dead") + number_at(own, "orphans");
         }
         for (const auto& [code, rate] : object_at(router, "refused").items()) {
             Json& refusal = refusals.emplace_back(rate);
@@ -278,6 +286,11 @@ std::string top_text(const std::vector<Json>& routers, bool colour, std::size_t 
                    {"RESENT", "resent", Form::count},
                    {"RELEASED", "released", Form::count},
                    {"FAILED", "failed", Form::count}});
+    add(outboxes, {{"MACHINE", "router"},
+                   {"DURABLE MESSAGES", "waiting", Form::count},
+                   {"OLDEST", "oldest", Form::number},
+                   {"DEAD LETTERS", "dead", Form::count},
+                   {"SIZE", "bytes", Form::bytes}});
     add(topics, {{"MACHINE", "router"},
                  {"PUBLISHED/s", "publishedPerSecond", Form::rate},
                  {"BYTES/s", "publishedBytesPerSecond", Form::bytes},

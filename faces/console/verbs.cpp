@@ -55,6 +55,24 @@ const std::vector<Verb>& own_verbs() {
          .kinds = {Kind::service},
          .options = {json_option},
          .make = make_topics},
+        {.name = "outbox",
+         .words = "[list|retry|drop|wait] [DEST] [ID]...",
+         .more = "Alone, it shows each queue of durable messages, and why it waits.\n"
+                 "  list   shows the waiting messages, or with --dead the dead letters\n"
+                 "  retry  appends dead letters to their queue, and ends its pause\n"
+                 "  drop   deletes waiting messages, or with --dead dead letters\n"
+                 "  wait   ends when all that waits now has been handled, or is dead\n"
+                 "Without IDs, retry and drop take all messages of DEST. wait exits with 1 if\n"
+                 "there is a dead letter, and with 5 after --for.\n",
+         .examples = {"outbox", "outbox list store --dead", "outbox retry store",
+                      "outbox drop valve@truck-7 12 13", "outbox wait --for 10m"},
+         .most = 200,
+         .kinds = {Kind::word, Kind::destination, Kind::word},
+         .choices = {"list", "retry", "drop", "wait"},
+         .options = {{"--dead", "", "dead letters instead of waiting messages"},
+                     {"--for", "DURATION", "with wait: give up after this time"},
+                     {"--json", "", "print JSON; with list, a line for each message"}},
+         .make = make_outbox},
         {.name = "terminals", .examples = {"terminals", "terminals --at machine-c"}},
         {.name = "neighbours", .examples = {"neighbours", "neighbours --at machine-b --json"}},
         {.name = "explain",

@@ -53,6 +53,7 @@ public:
         services();
         pools();
         topics();
+        outbox();
         spans();
         stream_ends();
         streams();
@@ -633,6 +634,26 @@ private:
         gauge("jetway_topic_memory_bytes", "Bytes kept for topics.", number(all, "memoryBytes"));
         gauge("jetway_topic_memory_limit_bytes", "The setting limits.topics.",
               number(all, "memoryLimitBytes"));
+    }
+
+    void outbox() {
+        const Json& all = at(all_, "outbox");
+        gauge("jetway_outbox_messages", "Durable messages that no handler has finished yet.",
+              number(all, "waiting"));
+        gauge("jetway_outbox_oldest_seconds", "How long the oldest of them has waited.",
+              number(all, "oldestMs") * milli);
+        gauge("jetway_outbox_dead_letters", "Messages that have failed for good, by their kind.");
+        out_.add({{"kind", "durable"}}, number(all, "dead"));
+        out_.add({{"kind", "orphan"}}, number(all, "orphans"));
+        gauge("jetway_outbox_bytes", "The size of all of these.", number(all, "bytes"));
+        gauge("jetway_outbox_capacity_bytes", "The setting outbox.size, or less on a full disk.",
+              number(all, "capacityBytes"));
+        gauge("jetway_outbox_broken", "1 if the outbox's file fails, or was found damaged.",
+              text(all, "problem").empty() && text(all, "damage").empty() ? 0 : 1);
+        counter("jetway_outbox_refused_total", "Durable messages that the router could not store.",
+                number(all, "refused"));
+        counter("jetway_outbox_dropped_orphans_total", "Orphans that had no room, or were a week old.",
+                number(all, "droppedOrphans"));
     }
 
     void spans() {

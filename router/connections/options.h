@@ -90,6 +90,7 @@ struct Options {
     std::size_t direct_links_max = 64;   // limits.direct_links
     bool relays = true;                  // it carries traffic between other machines
     std::size_t topic_memory = std::size_t{64} << 20U;  // limits.topics
+    std::size_t outbox_size = std::size_t{1} << 30U;    // outbox.size
     bool bbr = true;  // links ask the kernel for this congestion control
 };
 

@@ -29,6 +29,9 @@ class RequestQueue;
 class StreamEnds;
 class Topics;
 class Traffic;
+namespace outbox {
+class Outbox;
+}  // namespace outbox
 
 // Answers the requests that can change this machine's services: drain, undrain, register,
 // deregister, health and policy. Router implements it.
@@ -75,6 +78,7 @@ struct RouterState {
     const MeshRecords* records = nullptr;
     const DirectPaths* direct_paths = nullptr;
     const Topics* topics = nullptr;
+    outbox::Outbox* outbox = nullptr;
     base::Instant now{};
     const RequestQueue* requests = nullptr;  // set by Requests
 
@@ -96,6 +100,10 @@ Answer answer_terminals(const RouterState& router, const ControlRequest& request
 Answer answer_streams(const RouterState& router, const ControlRequest& request);
 Answer answer_pools(const RouterState& router, const ControlRequest& request);
 Answer answer_topics(const RouterState& router, const ControlRequest& request);
+Answer answer_outbox(const RouterState& router, const ControlRequest& request);
+// Carries out the `action` of that request, whose answer must wait for the disk.
+void run_outbox_action(const RouterState& router, const ControlRequest& request,
+                       const std::function<void(const Answer&)>& then);
 Answer answer_neighbours(const RouterState& router, const ControlRequest& request);
 Answer answer_explain(const RouterState& router, const ControlRequest& request);
 Answer answer_refusals(const RouterState& router, const ControlRequest& request);
@@ -125,6 +133,8 @@ Answer past_routes(const RouterState& router, std::uint64_t age_ms);
 nlohmann::ordered_json cut_off_json(const RouterState& router, std::string_view destination = {});
 // `pools` and `workers` of the answer to `pools`. An empty `service` stands for all.
 nlohmann::ordered_json pools_json(const RouterState& router, std::string_view service = {});
+// The totals, and the few queues that most need attention.
+nlohmann::ordered_json outbox_totals_json(const RouterState& router);
 nlohmann::ordered_json topic_totals_json(const RouterState& router);
 // The totals, and the names that this machine's programs publish or subscribe to.
 nlohmann::ordered_json topic_statistics_json(const RouterState& router);

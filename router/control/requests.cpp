@@ -162,6 +162,9 @@ Requests::Make Requests::begin(const envelope::EnvelopeView& envelope, const Tra
 
 void Requests::commit(const ControlRequest& request, const Answer& answer,
                       const std::function<void(const Answer&)>& then) const {
+    if (answer && request.name == "outbox") {
+        return run_outbox_action(state_, request, then);
+    }
     if (!answer || storage_ == nullptr) {
         return then(answer);
     }

@@ -425,6 +425,7 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
     answer["drained"] = drain != nullptr && !drain->ending;
     answer["stopping"] = router.gossip.find(router.options.machine)->catalog->stopping;
     answer["topics"] = topic_totals_json(router);
+    answer["outbox"] = outbox_totals_json(router);
     answer["ephemeralLinks"] = ephemeral_links_json(router);
     answer["startedDrained"] = drain != nullptr && drain->is_restored;
     answer["drainedPrograms"] = router.services.drained_programs();
@@ -541,6 +542,7 @@ Answer answer_statistics(const RouterState& router, const ControlRequest& /*requ
     answer["withoutPrimary"] = without_primary_json(router);
     answer["workerPools"] = pools_json(router);
     answer["topics"] = topic_statistics_json(router);
+    answer["outbox"] = outbox_totals_json(router);
     answer["missedEvents"] = router.forwarding.counters.missed_events;
     answer["discarded"] = router.forwarding.counters.discarded;
     answer["messages"] = messages_json(router.forwarding);

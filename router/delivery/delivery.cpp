@@ -33,9 +33,28 @@ std::uint64_t StoredDelivery::unreceived() const {
 
 // --- Fates
 
-void Delivery::settle(const ReportTo& to, Fate fate, base::Instant now) {
+// A program that is away may come back and hear of the failure, but it may also have crashed.
+bool Delivery::is_orphan(const ReportTo& to, const Transit* message) const {
+    if (to.kind == ReportTo::Kind::sender) {
+        return of_.connections.find_client(to.party) == nullptr;
+    }
+    return !to.is_set() && message != nullptr && message->sort == Sort::message &&
+           message->view.source.starts_with(envelope::client_prefix) &&
+           !lanes_.has_living_sender(message->view.source, {});
+}
+
+void Delivery::confirm(const ReportTo& to, Fate fate, base::Instant now) {
+    fate.first = to.number;
+    reports_.add(to.party, fate, now);
+    reports_.hurry(to.party, now);
+}
+
+void Delivery::settle(const ReportTo& to, Fate fate, base::Instant now, const Transit* message) {
     using enum ReportTo::Kind;
     fate.first = to.number;
+    if (fate.has_error() && keeper_ != nullptr && is_orphan(to, message)) {
+        keeper_->on_orphan(message, *fate.error, now);
+    }
     if (to.kind == hairpin || to.kind == answer) {
         fate = envelope::as_fate_of_hairpin(std::move(fate));
     }
@@ -45,7 +64,9 @@ void Delivery::settle(const ReportTo& to, Fate fate, base::Instant now) {
         fate.error = envelope::shared_error(std::move(error));
     }
     if (to.is_of_split_call()) {
-        settle(split_.end_part(to, fate.has_error()), fate, now);
+        settle(split_.end_part(to, fate.has_error()), fate, now, message);
+    } else if (to.kind == ReportTo::Kind::keeper) {
+        keeper_->on_fate(to, fate);
     } else if (to.kind == outcome) {
         on_outcome_(to.party, fate, now);
     } else if (to.kind == sender && reports_.knows(to.party)) {
@@ -70,7 +91,7 @@ ReportTo Delivery::split(const ReportTo& whole, std::size_t parts) {
 // Error envelopes go where they would go without a flow.
 void Delivery::on_settled(const Outflow& flow, const ReportTo& report_to, const Fate& reported,
                           const Transit* message, base::Instant now) {
-    if (!reported.has_error()) {
+    if (!reported.has_error() || flow.is_kept) {
         return settle(report_to, reported, now);
     }
     const Lane& lane = *flow.lane;
@@ -90,7 +111,7 @@ void Delivery::on_settled(const Outflow& flow, const ReportTo& report_to, const 
     if (is_raised && is_untold) {
         fate.kind = Fate::Kind::failed;
     }
-    settle(report_to, fate, now);
+    settle(report_to, fate, now, message);
     if (fate.kind < Fate::Kind::failed || (report_to.stays_with_instance() && !is_end)) {
         return;
     }
@@ -165,8 +186,12 @@ Delivery::Told Delivery::on_refused(const Transit& message, Refusal refusal,
     const bool is_final = of_.availability.has_instance(service) &&
                           (message.sort != Sort::message ||
                            !of_.table.service(service.service)->is_on_several_machines());
-    if (to.kind == ReportTo::Kind::flow && !is_final &&
-        (refusal == Refusal::no_instance || refusal == Refusal::no_route)) {
+    const bool is_absent = refusal == Refusal::no_instance || refusal == Refusal::no_route;
+    // The keeper sends a refused message again, so none of its later ones may overtake that.
+    if (to.kind == ReportTo::Kind::flow &&
+        (is_from_keeper(message.view.source)
+             ? is_absent || refusal == Refusal::overloaded || refusal == Refusal::forbidden
+             : is_absent && !is_final)) {
         inflows_.refuse_rest(to.party, error, of_.availability.is_returning(service, now), now);
         return Told::everybody;
     }
@@ -180,7 +205,7 @@ Delivery::Told Delivery::on_refused(const Transit& message, Refusal refusal,
     settle(to,
            {.kind = gets_envelope ? Fate::Kind::raised : Fate::Kind::refused,
             .error = envelope::shared_error(std::move(told))},
-           now);
+           now, &message);
     // A whole backlog can fail at once, and these errors wait for their turn.
     if (listener.kind != ReportTo::Kind::sender && message.delivery.was_released &&
         message.sort == Sort::message && message.view.id.empty() && message.view.error.empty()) {
@@ -375,11 +400,14 @@ StoredDelivery Delivery::store(base::Instant now) {
 
 void Delivery::restore(StoredDelivery stored, std::uint64_t incarnation, base::Duration age,
                        base::Instant now) {
+    const bool is_recent = age < ClientSessions::lifetime;
+    if (!is_recent) {
+        inflows_.restore_kept(std::exchange(stored.inflows, {}), now);
+    }
     if (stored.order == 0 || age >= std::chrono::hours(1)) {
         return;
     }
     order_ = stored.order;
-    const bool is_recent = age < ClientSessions::lifetime;
     if (is_recent) {
         split_ = std::move(stored.split);
         reports_expire_at_ = now + ClientSessions::lifetime - age;

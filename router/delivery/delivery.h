@@ -14,6 +14,7 @@
 #pragma once
 
 #include "router/delivery/inflows.h"
+#include "router/delivery/message_keeper.h"
 #include "router/delivery/outflows.h"
 #include "router/delivery/sender_reports.h"
 #include "router/delivery/split_calls.h"
@@ -71,7 +72,13 @@ public:
     std::uint8_t on_delivering_here(const Outflow& flow, Connection& client,
                                     const std::string& service, bool wants_answer,
                                     base::Instant now);
-    void settle(const ReportTo& to, envelope::Fate fate, base::Instant now);
+    // `message` is the one that has failed, if this router still has it.
+    void settle(const ReportTo& to, envelope::Fate fate, base::Instant now,
+                const Transit* message = nullptr);
+    void attach(MessageKeeper& keeper) { keeper_ = &keeper; }
+    MessageKeeper* keeper() const { return keeper_; }
+    // The keeper has stored messages of a program, or could not. That program waits for this.
+    void confirm(const ReportTo& to, envelope::Fate fate, base::Instant now);
     // See SplitCalls. A flow that has brought the call then leaves its fate to the parts.
     ReportTo split(const ReportTo& whole, std::size_t parts);
     using OnOutcome = std::function<void(std::uint64_t job, const envelope::Fate&, base::Instant)>;
@@ -136,6 +143,7 @@ private:
     void send_notice(std::string_view source, const envelope::Receipt& receipt, bool is_protected,
                      TerminalId came_from, base::Instant now);
     void fail_parts_left_behind(const std::vector<StoredLane>& lanes, base::Instant now);
+    bool is_orphan(const ReportTo& to, const Transit* message) const;
     void send_given_back(base::Instant now);
     void count_losses(const std::vector<FlowReceivers::Loss>& losses, base::Instant now);
 
@@ -148,6 +156,7 @@ private:
     SenderReports reports_{of_.connections};
     SplitCalls split_;
     OnOutcome on_outcome_;
+    MessageKeeper* keeper_ = nullptr;
     std::vector<envelope::Receipt> own_bounces_;
     std::map<FlowId, std::pair<std::string, envelope::Receipt>> given_back_;  // with its source
     std::uint64_t order_ = 1;

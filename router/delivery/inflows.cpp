@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "router/delivery/message_keeper.h"
+
 namespace jetway::router {
 
 using envelope::Fate;
@@ -12,11 +14,13 @@ namespace {
 constexpr base::Duration inflow_margin = std::chrono::minutes(1);
 // A relay that was paused can still bring the original.
 constexpr base::Duration contested_inflow_lifetime = std::chrono::hours(25);
+constexpr base::Duration kept_inflow_lifetime = std::chrono::hours(7 * 24 + 1);
 constexpr base::Duration crowded_inflow_lifetime = std::chrono::seconds(30);  // Outflows is sooner
 constexpr std::size_t forgotten_services_max = 1'024;
 constexpr base::Duration inflow_sweep_interval = std::chrono::seconds(30);
 constexpr std::size_t inflows_max = 131'072;
 constexpr std::size_t flow_parts_max = 256;
+constexpr std::size_t remembered_fates_min = 64;  // of each flow, by a library
 // After a kill, programs are back within a second, and over a network within five.
 constexpr base::Duration restore_time_min = std::chrono::milliseconds(1'500);
 constexpr base::Duration restore_time_max = std::chrono::seconds(6);
@@ -138,8 +142,12 @@ void Inflows::forget_unused(base::Instant now) {
             flow.is_local) {
             continue;
         }
+        // A flow that a program has restored has no source until its first router is heard.
+        const bool may_be_kept =
+            is_from_keeper(flow.source) || (flow.source.empty() && !is_crowded);
         const base::Duration lifetime =
-            flow.is_contested && !is_crowded ? contested_inflow_lifetime
+            may_be_kept                        ? kept_inflow_lifetime
+            : flow.is_contested && !is_crowded ? contested_inflow_lifetime
             : is_crowded && !flow.is_contested && !has_open_messages(flow)
                 ? crowded_inflow_lifetime
                 : availability_.flow_outage_of(flow.destination) + inflow_margin;
@@ -341,6 +349,10 @@ void Inflows::restore_from(const Connection& client, const envelope::Progress::F
     Share& share = receivers_.add_share(*flow, client.client_number, 0);
     share.open[1] = {report.received, ++runs_, false};
     lags_.on_delivered(now);
+    if (report.fates.size() >= remembered_fates_min) {  // so earlier failures may be missing
+        receipts_.record_all(*flow, share.take(1, report.fates.front().first),
+                             {.kind = Fate::Kind::doubted}, now);
+    }
     if (report.has_hairpins) {
         envelope::Progress::Flow unfinished = report;
         unfinished.begun = 0;
@@ -396,6 +408,28 @@ std::vector<FlowReceivers::Loss> Inflows::review(base::Instant now) {
         return true;
     });
     return losses;
+}
+
+void Inflows::restore_kept(std::vector<Inflow> flows, base::Instant now) {
+    std::erase_if(flows, [](const Inflow& flow) {
+        return !is_from_keeper(flow.source) || has_open_messages(flow);
+    });
+    for (Inflow& flow : flows) {
+        flow.shares.clear();
+        std::uint64_t known_to = 1;
+        const auto doubt_until = [&](std::uint64_t end) {  // their answers were under way
+            if (known_to < end) {
+                flow.history[known_to] = {known_to, end - known_to, Fate::Kind::doubted};
+            }
+        };
+        for (const auto& [first, fate] : flow.history) {
+            doubt_until(first);
+            known_to = std::max(known_to, fate.end());
+        }
+        doubt_until(flow.next);
+    }
+    restore(std::move(flows), 0, now);
+    predecessor_.reset();
 }
 
 void Inflows::restore(std::vector<Inflow> flows, std::uint64_t incarnation, base::Instant now) {

@@ -88,6 +88,8 @@ public:
     void on_started(base::Instant now) { started_at_ = now; }
     // Takes over the flows of the router with this incarnation.
     void restore(std::vector<Inflow> flows, std::uint64_t incarnation, base::Instant now);
+    // After a long stop, the programs' sessions are over. The MessageKeeper may still ask for fates.
+    void restore_kept(std::vector<Inflow> flows, base::Instant now);
     // For each service, the last use of a flow that is forgotten. The empty name stands for all.
     using Forgotten = std::map<std::string, base::Instant, std::less<>>;
     Forgotten& forgotten() { return forgotten_; }

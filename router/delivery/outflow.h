@@ -28,6 +28,10 @@ struct Outflow {
     bool is_cut = false;        // it takes no more, but still repeats those that it has
     bool is_in_doubt = false;  // it may still release messages that are older than the waiting ones
     bool has_lag = false;      // by its last receipt
+    bool is_kept = false;      // it belongs to the MessageKeeper, which also ends it
+    bool is_resumed = false;   // the same, and its messages may have left before they were added
+    bool was_plain = false;    // it has begun without a tunnel, so its receipts need none
+    bool is_abandoned = false;  // nobody can say how far it has got
     base::Instant recalled_at = base::Instant::min();
     SentMessages sent{};
     FlowNumber received = 0;

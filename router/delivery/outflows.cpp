@@ -111,6 +111,19 @@ Outflow& Outflows::add(Lane& lane, FlowId id, const std::string& machine, bool h
     return flow;
 }
 
+// The id is all that a receipt must know, so nobody may guess it from other ids.
+FlowId Outflows::new_id(const MachineEntry& machine) {
+    FlowId id = 0;
+    do {
+        base::Bytes seed;
+        envelope::Packer(seed).number(secret_).number(of_.options.incarnation).number(++opened_);
+        id = envelope::first_of_sha256(seed) << 16U |
+             static_cast<std::uint16_t>(machine.self ? of_.options.incarnation
+                                                     : machine.incarnation());
+    } while (flows_.contains(id));
+    return id;
+}
+
 Outflow* Outflows::open(const Transit& message, const MachineEntry& machine, base::Instant now) {
     const envelope::EnvelopeView& view = message.view;
     if (bytes_ > bytes_max()) {
@@ -134,17 +147,8 @@ Outflow* Outflows::open(const Transit& message, const MachineEntry& machine, bas
     if (bytes_ > bytes_max() || flows_.size() >= outflows_max) {
         return nullptr;
     }
-    // The id is all that a receipt must know, so nobody may guess it from other ids.
-    FlowId id = 0;
-    do {
-        base::Bytes seed;
-        envelope::Packer(seed).number(secret_).number(of_.options.incarnation).number(++opened_);
-        id = envelope::first_of_sha256(seed) << 16U |
-             static_cast<std::uint16_t>(machine.self ? of_.options.incarnation
-                                                     : machine.incarnation());
-    } while (flows_.contains(id));
-    Outflow& flow =
-        add(lanes_.find_or_add(view.source, view.destination), id, machine.name, is_message, now);
+    Outflow& flow = add(lanes_.find_or_add(view.source, view.destination), new_id(machine),
+                        machine.name, is_message, now);
     flow.incarnation = machine.incarnation();
     flow.is_protected = message.is_protected;
     const ServiceEntry* service =
@@ -178,7 +182,7 @@ void Outflows::end_keeping(Outflow& flow, std::size_t bytes_before) {
 }
 
 void Outflows::drop_data(Outflow& flow, FlowNumber last) {
-    for (bool has_dropped = true; has_dropped && bytes_ > of_.options.terminal.held;) {
+    for (bool has_dropped = !flow.is_kept; has_dropped && bytes_ > of_.options.terminal.held;) {
         const std::size_t before = flow.sent.bytes();
         has_dropped = flow.sent.drop_oldest_data(last);
         bytes_ -= before - flow.sent.bytes();
@@ -200,12 +204,56 @@ void Outflows::keep_shared(Outflow& flow, const KeptMessage& message,
     end_keeping(flow, before);
 }
 
+// --- The flows of the keeper
+
+Outflow& Outflows::open_kept(FlowId id, std::string_view source, std::string_view destination,
+                             const MachineEntry& machine, base::Instant now) {
+    Outflow& flow = add(lanes_.find_or_add(source, destination), id, machine.name, true, now);
+    flow.incarnation = machine.incarnation();
+    flow.is_local = false;
+    flow.is_kept = true;
+    return flow;
+}
+
+void Outflows::send_kept(Outflow& flow, FlowNumber number, const KeptMessage& message,
+                         base::ByteView body, base::Instant now) {
+    const FlowNumber expected = flow.sent.next();
+    if (number > expected) {
+        flow.sent.skip_to(number);
+    }
+    const envelope::FlowTag tag = next_tag(flow, message.flags);
+    keep(flow, message, {}, body, now);
+    if (flow.is_resumed) {
+        flow.is_closed = false;  // the next receipt says it again
+        flow.copied_to = number;
+        return flow.probes.hurry(now);
+    }
+    if (number > expected) {
+        send_probe(flow, expected, {.skipped = number - expected}, now);
+    }
+    ++of_.counters.originated;
+    send_tagged(flow, tag, body, message.hops, now);
+}
+
+void Outflows::end_kept(Outflow& flow, bool is_last, base::Instant now) {
+    if (is_last && of_.availability.is_reachable(flow.machine)) {
+        send_probe(flow, 0, {.is_last = true}, now);
+    }
+    const FlowId id = flow.id;
+    bytes_ -= flow.sent.bytes();
+    std::erase(flow.lane->flows, &flow);
+    lanes_.erase_if_unused(*flow.lane);
+    busy_.erase(id);
+    flows_.erase(id);
+}
+
 // --- Fates
 
 void Outflows::settle(Outflow& flow, const Fate& fate, base::Instant now) {
     const std::size_t before = flow.sent.bytes();
     std::vector<ParkedMessage> taken;
-    Fate run{.count = 0};  // of handled messages whose reports have consecutive numbers
+    Fate run = flow.is_kept ? fate : Fate{};  // of messages whose reports have consecutive numbers
+    run.count = 0;
     ReportTo report_to;
     const auto report_run = [&] {
         if (run.count > 0) {
@@ -214,7 +262,7 @@ void Outflows::settle(Outflow& flow, const Fate& fate, base::Instant now) {
     };
     flow.sent.settle(fate.first, fate.end(), [&](const SentMessages::Copy& copy) {
         const ReportTo& to = copy.message.report_to;
-        if (fate.kind != Fate::Kind::handled) {
+        if (fate.kind != Fate::Kind::handled && !flow.is_kept) {
             taken.push_back(parked_of(flow, copy));
         } else if (run.count > 0 && to.kind == report_to.kind && to.party == report_to.party &&
                    to.number == report_to.number + run.count) {
@@ -324,7 +372,9 @@ bool Outflows::put_back_released(const Outflow& flow, const Release& release, ba
 void Outflows::fail(Outflow& flow, std::uint64_t first, std::uint64_t end, std::string why,
                     base::Instant now) {
     if (first < end) {
-        settle(flow, doubt(first, end, std::move(why), of_.options.machine), now);
+        Fate fate = doubt(first, end, std::move(why), of_.options.machine);
+        fate.kind = flow.is_kept ? Fate::Kind::doubted : fate.kind;
+        settle(flow, fate, now);
     }
     if (put_back_released(flow, {flow.machine, {}}, now)) {
         flow.lane->patient_until = now + Availability::worker_timeout;
@@ -348,8 +398,8 @@ void Outflows::close(Outflow& flow, const envelope::Receipt& receipt, base::Inst
         settle(flow, fate, now);
     }
     const bool has_releases = !released_.empty();
-    settle(flow, {flow.received + 1U, UINT32_MAX, Fate::Kind::released}, now);
-    if (!flow.has_messages) {
+    settle(flow, {flow.received + 1U, UINT32_MAX, Fate::Kind::released, receipt.closed}, now);
+    if (!flow.has_messages || flow.is_kept) {
         put_back_released(flow, {flow.machine, receipt.closed, false, receipt.is_awaited}, now);
         return;
     }
@@ -390,7 +440,7 @@ void Outflows::close(Outflow& flow, const envelope::Receipt& receipt, base::Inst
 
 // Nobody can say how far the flow has got.
 void Outflows::abandon(Outflow& flow, const std::string& why, base::Instant now) {
-    flow.is_closed = true;
+    flow.is_closed = flow.is_abandoned = true;
     flow.resend_from = 0;
     fail(flow, 1, flow.received + 1U, why + ". It had arrived there, and may have run", now);
     fail(flow, flow.received + 1U, UINT32_MAX, why + ". It may have arrived", now);
@@ -408,6 +458,11 @@ void Outflows::on_bounce(Outflow& flow, const envelope::Receipt& bounce, base::I
                 Refuser::admit_copy(error);
             }
             settle(flow, {fate.first, 1, fate.kind, envelope::shared_error(std::move(error))}, now);
+            if (flow.is_kept) {  // its later messages must not pass the gap
+                flow.is_closed = flow.is_abandoned = true;
+                flow.resend_from = 0;
+                fail(flow, fate.first, UINT32_MAX, fate.error->message, now);
+            }
         }
         const FlowNumber first =
             flow.sent.first_from(static_cast<FlowNumber>(std::clamp<std::uint64_t>(
@@ -485,7 +540,13 @@ void Outflows::on_receipt(const envelope::Receipt& receipt, std::string_view mac
     }
     Outflow& flow = found->second;
     const bool is_from_its_end = machine == flow.machine;
-    if (((flow.is_protected || flow.is_local) &&
+    if (flow.is_resumed && receipt.received >= flow.sent.next()) {  // the rest is not added yet
+        envelope::Receipt part = receipt;
+        part.received = flow.sent.next() - 1;
+        part.gap.reset();
+        return on_receipt(part, machine, trust, now);
+    }
+    if ((((flow.is_protected && !flow.was_plain) || flow.is_local) &&
          (trust == Trust::link || (!is_from_its_end && trust != Trust::local))) ||
         (!receipt.is_bounce && (!is_from_its_end || receipt.received >= flow.sent.next()))) {
         return;
@@ -570,7 +631,7 @@ void Outflows::on_new_rules(base::Instant now) {
 void Outflows::go_back(Outflow& flow, base::Instant now) {
     const FlowNumber missing = flow.received + 1;
     flow.vain_resends = std::exchange(flow.gap_at, missing) == missing ? flow.vain_resends + 1 : 0;
-    if (flow.vain_resends >= vain_resends_max) {
+    if (flow.vain_resends >= vain_resends_max && !flow.is_kept) {
         fail(flow, missing, missing + 1U, "it was lost on its way again and again", now);
     }
     flow.round = static_cast<std::uint8_t>((flow.round + 1) % envelope::FlowTag::rounds);
@@ -604,7 +665,7 @@ void Outflows::send_probe(const Outflow& flow, FlowNumber number, envelope::Prob
     const envelope::ErrorFields error{
         std::string(envelope::notice::probe), {}, {}, flow.lane->destination};
     base::Bytes data;
-    probe.settled = flow.sent.first_from(1) - 1;
+    probe.settled = flow.is_kept ? 0 : flow.sent.first_from(1) - 1;
     envelope::append_probe(data, probe);
     const std::string own_address = envelope::make_address("router", flow.machine);
     const envelope::EnvelopeFields fields{
@@ -719,6 +780,9 @@ void Outflows::review(Outflow& flow, base::Instant now) {
         flow.probes.hurry(now);
     }
     flow.sound_at = is_sound ? now : flow.sound_at;
+    if (flow.is_kept) {
+        return is_sound ? probe_if_stalled(flow, now) : void();
+    }
     ParkedMessage oldest;
     while (!flow.sent.empty()) {
         const FlowNumber number = flow.sent.first_from(1);
@@ -762,7 +826,8 @@ void Outflows::forget_idle(base::Duration idle_for, base::Instant now) {
     std::erase_if(flows_, [&](const auto& one) {
         const Outflow& flow = one.second;
         const bool was_vain = flow.is_closed && flow.received == 0;
-        if (busy_.contains(flow.id) || (!was_vain && now - flow.used_at < idle_for)) {
+        if (flow.is_kept || busy_.contains(flow.id) ||
+            (!was_vain && now - flow.used_at < idle_for)) {
             return false;
         }
         if (flow.is_local) {
@@ -853,7 +918,7 @@ std::vector<StoredLane> Outflows::store(base::Instant now) {
             if (sent.empty() && flow->is_local) {
                 listener_.forget_local(flow->id);
             }
-            if (sent.empty()) {
+            if (sent.empty() || flow->is_kept) {
                 continue;
             }
             stored.push_back({flow->id, flow->machine, flow->incarnation, flow->is_protected,

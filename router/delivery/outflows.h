@@ -92,6 +92,17 @@ public:
     void keep_shared(Outflow& flow, const KeptMessage& message, std::shared_ptr<base::Bytes> owner,
                      std::size_t body_size, base::Instant now);
 
+    // The flows of the MessageKeeper. They wait for their machine without a limit, and confirm no fate,
+    // so their last router can tell them all again. One to this machine has tags and receipts, too.
+    FlowId new_id(const MachineEntry& machine);
+    Outflow& open_kept(FlowId id, std::string_view source, std::string_view destination,
+                       const MachineEntry& machine, base::Instant now);
+    // Skips the numbers before this one. A resumed flow first asks whether the message has arrived.
+    void send_kept(Outflow& flow, FlowNumber number, const KeptMessage& message,
+                   base::ByteView body, base::Instant now);
+    // With `is_last`, the last router may forget the flow, too.
+    void end_kept(Outflow& flow, bool is_last, base::Instant now);
+
     void on_receipt(const envelope::Receipt& receipt, std::string_view machine, Trust trust,
                     base::Instant now);
     // This router has taken the message back from a link that may have carried it.

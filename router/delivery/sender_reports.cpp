@@ -74,6 +74,13 @@ void SenderReports::add(std::uint64_t client, const envelope::Fate& fate, base::
         std::min(write_at_, fate.is_urgent() || is_first ? now : now + handled_report_delay);
 }
 
+void SenderReports::hurry(std::uint64_t client, base::Instant now) {
+    if (const auto found = clients_.find(client); found != clients_.end()) {
+        found->second.reads = true;
+        write_at_ = now;
+    }
+}
+
 // A TCP port can be forwarded to the Unix socket. Only a cut frame then shows that more is on its way.
 base::Instant SenderReports::earliest_report(const Client& client) const {
     Connection* connection = client.reads ? nullptr : connections_.find(client.terminal);

@@ -33,6 +33,8 @@ public:
     bool knows(std::uint64_t client) const { return clients_.contains(client); }
     // Does nothing if the client is gone.
     void add(std::uint64_t client, const envelope::Fate& fate, base::Instant now);
+    // The client waits for its news, so it reads.
+    void hurry(std::uint64_t client, base::Instant now);
     void write(base::Instant now);
     void write_all(base::Instant now);  // for a router that stops
     // Returns when to call it again.

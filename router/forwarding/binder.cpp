@@ -36,6 +36,9 @@ void Binder::receive(Connection& from, Transit& transit, const envelope::Frame& 
          !pass(transit, of_.addresses.check_reply_to(transit), now))) {
         return;
     }
+    if (transit.view.is_durable && of_.delivery.keeper() != nullptr) {
+        return of_.delivery.keeper()->take(transit, now);
+    }
     if (from.forwarding.envelopes_in % AnswerWatch::every == 0) {
         of_.answer_watch.begin(from.terminal.id(), transit.view, now - from.forwarding.watched,
                                now);

@@ -58,7 +58,10 @@ private:
     void send_as(Transit& message, const Decision& decision, base::Instant now) override;
     void bind_released(Transit& call, const Release& release, base::Instant now) override;
     bool has_room(const Transit& message, const Decision& decision) const override;
-    void send_tagged(Transit& one, base::Instant now) override { forwarder_.follow_pin(one, now); }
+    void send_tagged(Transit& one, base::Instant now) override {
+        one.pin == of_.options.machine ? deliverer_.receive(one, now)
+                                       : forwarder_.follow_pin(one, now);
+    }
     void originate_over(LinkId link, envelope::EnvelopeFields fields, base::Instant now) override;
     std::deque<WaitingQueue::Entry> take_queued(const WaitingQueue::Filter& is_wanted) override;
     std::vector<envelope::FlowTag> take_unacknowledged() override;

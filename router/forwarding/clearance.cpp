@@ -80,10 +80,13 @@ bool Clearance::offer_to_farm(Transit& transit, const Destination& to, const Dec
     return is_taken;
 }
 
-// A message that no flow carries counts as handled when it has left this router.
+// A message that no flow carries counts as handled when it has left this router, but not for the keeper.
 void Clearance::settle_passed(Transit& transit, base::Instant now) {
+    using enum envelope::Fate::Kind;
     if (!of_.calls.farm().owns(transit.job)) {
-        of_.delivery.settle(std::exchange(transit.delivery.report_to, {}), {}, now);
+        const ReportTo to = std::exchange(transit.delivery.report_to, {});
+        of_.delivery.settle(to, {.kind = to.kind == ReportTo::Kind::keeper ? doubted : handled},
+                            now);
     }
 }
 

@@ -237,6 +237,12 @@ bool Deliverer::drop_for_stalled(const Transit& transit, Connection& to,
             return of_.refuser.refuse(transit, Refusal::overloaded,
                                       "the queue to the service is full", now);
         }
+        if (has_arrived_in_flow && !to.forwarding.flows.is_on && !to.arrival.settles_messages &&
+            is_from_keeper(transit.view.source)) {
+            return of_.refuser.refuse(
+                transit, Refusal::no_instance,
+                "its program reports no outcomes, which durable messages need", now);
+        }
         Outflow* local = nullptr;
         const bool is_followed =
             service != nullptr && Delivery::follows_handler(transit.view, *service);

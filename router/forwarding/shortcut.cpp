@@ -416,7 +416,8 @@ inline bool Shortcut::to_here(const Connection& from, const envelope::Frame& fra
     if (arriving_ != nullptr) {
         out.inflow = of_.delivery.inflows().expecting(*arriving_, view.source, way.is_protected);
         if (out.inflow == nullptr || flags != 0 || to.service == nullptr ||
-            to.service->here.empty() || !view.error.empty()) {
+            to.service->here.empty() || !view.error.empty() ||
+            (taker != nullptr && !taker->forwarding.flows.is_on && is_from_keeper(view.source))) {
             return false;
         }
     }
@@ -533,7 +534,7 @@ inline bool Shortcut::onward(const envelope::Frame& frame, base::Instant now) {
                                                                base::Instant now) {
     envelope::EnvelopeView view;
     if (envelope::read_envelope(frame.body, view) != nullptr || !view.stream.empty() ||
-        has_job_tag(frame.body, view) || envelope::has_flow_tag(frame.body) ||
+        view.is_durable || has_job_tag(frame.body, view) || envelope::has_flow_tag(frame.body) ||
         (from.forwarding.flows.is_on && !view.in_reply_to.empty() &&
          envelope::find_answer_link(frame.body)) ||
         (of_.calls.tracer().is_on() &&

@@ -183,9 +183,12 @@ bool JobAttempts::start(Transit& job, std::shared_ptr<base::Bytes>& body,
             with_value(job.body, job.view.id, alias_of(ticket.attempt)));
         job.set_body(body);
     }
-    if (ticket.number > 1) {
+    const bool is_marked = is_repeated_by_keeper(job.body, job.view);
+    if (ticket.number > 1 && !is_marked) {
         body = std::make_shared<base::Bytes>(with_attempt(job.body, job.view, ticket.number));
         job.set_body(body);
+    }
+    if (ticket.number > 1 || is_marked) {
         job.flags |= envelope::flag::possible_duplicate;
     }
     if (job.body.size() > large_job_bytes) {

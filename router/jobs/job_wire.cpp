@@ -161,6 +161,11 @@ base::Bytes without_tag(base::ByteView body, const envelope::EnvelopeView& view)
     return shorter;
 }
 
+bool is_repeated_by_keeper(base::ByteView body, const envelope::EnvelopeView& view) {
+    return view.source.starts_with(envelope::keeper_prefix) &&
+           !envelope::find_value(body, "attempt").empty();
+}
+
 base::Bytes with_attempt(base::ByteView body, const envelope::EnvelopeView& view,
                          std::uint64_t number) {
     base::Bytes entry;

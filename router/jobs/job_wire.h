@@ -118,6 +118,8 @@ base::Bytes with_tag(base::ByteView body, const envelope::EnvelopeView& view, co
 base::Bytes with_tag(base::ByteView body, const envelope::EnvelopeView& view,
                      const OutcomeTag& tag);
 base::Bytes without_tag(base::ByteView body, const envelope::EnvelopeView& view);
+// The MessageKeeper marks a job that may have run with `attempt`.
+bool is_repeated_by_keeper(base::ByteView body, const envelope::EnvelopeView& view);
 base::Bytes with_attempt(base::ByteView body, const envelope::EnvelopeView& view,
                          std::uint64_t number);
 // `value` is a part of `body`.

@@ -71,8 +71,14 @@ void MeshRecords::on_frame(Connection& connection, base::ByteView body, base::In
             take_member(record, now);
         }
     }
-    if (records->digest) {
-        exchange_.on_digest(connection.neighbour, *records->digest);
+    if ((records->digest && exchange_.on_digest(connection.neighbour, *records->digest)) ||
+        !records->revocations.empty()) {
+        news_until_ = now + std::chrono::seconds(1) +
+                      2 * (link != nullptr ? link->round_trip : base::Duration{});
+    }
+    if (records->mesh_version && records->mesh_version->serial > document_.offered().serial) {
+        offered_serial_ = records->mesh_version->serial;
+        offered_until_ = now + std::chrono::seconds(30);
     }
     if (records->mesh_version) {
         exchange_.on_mesh_version(connection.neighbour, *records->mesh_version, now);

@@ -74,6 +74,11 @@ public:
     bool take_new_document() { return std::exchange(has_new_document_, false); }
     bool take_new_members() { return std::exchange(has_new_members_, false); }
 
+    // True while a neighbour probably has revocations or a mesh configuration that haven't come yet.
+    bool is_catching_up(base::Instant now) const {
+        return now < news_until_ ||
+               (now < offered_until_ && offered_serial_ > document_.offered().serial);
+    }
     const NewestDocument& document() const { return document_; }
     const Roster& roster() const { return roster_; }
     // Another machine that runs envelope::oldest_release, or did so when it left. It may be empty.
@@ -114,6 +119,9 @@ private:
     std::deque<std::pair<TerminalId, envelope::Revocation>> unverified_;
     base::Instant verify_at_{};  // when the next batch begins
     std::size_t verified_in_batch_ = 0;
+    base::Instant news_until_{};
+    base::Instant offered_until_{};
+    std::uint64_t offered_serial_ = 0;
     base::Instant expire_at_ = base::never;
     base::FailureLog repeated_events_;
     std::size_t refusals_ = 0;  // since the last revocation

@@ -20,10 +20,11 @@ void RecordExchange::compare(const Neighbour& neighbour) {
     }
 }
 
-void RecordExchange::on_digest(LinkId link, std::uint64_t theirs) {
+bool RecordExchange::on_digest(LinkId link, std::uint64_t theirs) {
     if (theirs != digest()) {
         outboxes_[link].owes_all = true;
     }
+    return theirs != digest();
 }
 
 void RecordExchange::on_mesh_version(LinkId link, const envelope::MeshVersion& theirs,

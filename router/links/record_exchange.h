@@ -41,7 +41,7 @@ public:
         outboxes_.erase(link);
         received_parts_.erase(link);
     }
-    void on_digest(LinkId link, std::uint64_t theirs);
+    bool on_digest(LinkId link, std::uint64_t theirs);  // true if it differs
     void on_mesh_version(LinkId link, const envelope::MeshVersion& theirs, base::Instant now);
     // Returns the packed mesh configuration with its last part, and no bytes before.
     base::Result<base::Bytes> on_mesh_part(LinkId link, const envelope::MeshPart& part);

@@ -241,7 +241,9 @@ std::optional<JobTicket> WorkerPools::own(WaitingQueue::Entry& job, const PoolWo
     const bool has_run = before != owned.jobs().end() && !before->second.lost_workers.empty();
     if (!(workers.is_pool() || has_run) ||
         transit.body.size() + job_tag_bytes_max > options_.terminal.max_frame) {
-        transit.flags |= has_run ? envelope::flag::possible_duplicate : 0;
+        if (has_run || is_repeated_by_keeper(transit.body, transit.view)) {
+            transit.flags |= envelope::flag::possible_duplicate;
+        }
         owned.end(transit.job.id, now);
         return std::nullopt;
     }

@@ -14,6 +14,7 @@ struct ReportTo {
         part,     // it is a part of the call `party` in SplitCalls
         answer,   // it answers that call
         outcome,  // it is the outcome of the job `party`
+        keeper,   // the MessageKeeper, which has numbered it
     };
 
     std::uint64_t party = 0;

@@ -43,8 +43,7 @@ void add_field(Call& call, std::string_view key, base::ByteView raw) {
     }
 }
 
-Call call_of(Call::Kind kind, const envelope::EnvelopeFields& fields, base::Duration timeout) {
-    Call call;
+Call call_of(Call::Kind kind, const envelope::EnvelopeFields& fields, base::Duration timeout, Call call = {}) {
     call.kind = kind;
     call.has_call_key = !call.asks() && (!fields.id.empty() || !fields.reply_to.empty());
     call.destination = fields.destination;
@@ -324,8 +323,12 @@ void Client::refused(base::Error why, bool may_have_run) {
     });
 }
 
-void Client::send(const envelope::EnvelopeFields& fields) {
-    Call call = call_of(Call::Kind::send, fields, options_.timeout);
+void Client::send(const envelope::EnvelopeFields& fields, std::optional<base::Duration> lifetime) {
+    Call call;
+    if (lifetime) {
+        detail::make_durable(call, std::chrono::ceil<std::chrono::milliseconds>(*lifetime));
+    }
+    call = call_of(Call::Kind::send, fields, options_.timeout, std::move(call));
     const std::size_t size = call.destination.size() + call.rest.size();
     unsent_ += size;
     call.follows_progress = true;
@@ -667,6 +670,11 @@ base::Result<void> Client::await_outcomes(std::optional<base::Duration> timeout)
     const std::optional<JetwayError> failure = calls.unsettled().take_unheard();
     may_have_run_ = failure ? failure->may_have_run : may_have_run_;
     return failure ? error_from(*failure) : base::Result<void>();
+}
+
+base::Result<void> Client::await_stored() {
+    runtime_.wait_until([this] { return unsent_ == 0 && due_.empty(); }, base::never);
+    return {};
 }
 
 base::Result<void> Client::await_room(const std::string& destination, std::size_t bytes) {

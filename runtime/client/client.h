@@ -107,8 +107,9 @@ public:
     Runtime& runtime() { return runtime_; }
 
     // Sends one way. Failures go to Events::refused.
-    void send(const envelope::EnvelopeFields& fields);
-    // The bytes that send() has taken and not written yet.
+    // With a `lifetime`, the message is durable. Zero means that it never expires.
+    void send(const envelope::EnvelopeFields& fields, std::optional<base::Duration> lifetime = {});
+    // The bytes that send() has taken, and that are not written yet, or not stored.
     std::size_t unsent() const { return unsent_; }
     // Sends a request with a new `id`, which it returns. The only flag that a router accepts from a
     // client is TRACE.
@@ -197,6 +198,8 @@ public:
     // Returns when all messages outside pools have their outcomes, which go to Events::refused if they are
     // failures. Without a `timeout`, it gives up when no outcome has come for 30 s.
     base::Result<void> await_outcomes(std::optional<base::Duration> timeout);
+    // Returns when all durable messages are stored, or have gone to Events::refused.
+    base::Result<void> await_stored();
     // If the destination is on HOLD, waits until it has made room for so many bytes, or no progress
     // within the timeout. Then it does what settle() does.
     base::Result<void> await_room(const std::string& destination, std::size_t bytes);

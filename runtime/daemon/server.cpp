@@ -175,6 +175,9 @@ void Server::carry_out(const router::Router::Effects& effects) {
         direct_dials_.start(dial, tls_);
     }
     streams_.carry_out(effects.streams);
+    if (effects.has_disk_job) {
+        outbox_disk_.start(router_.outbox(loop_.now()).take_job());
+    }
     if (effects.has_new_state) {
         issuer_role_.on_records();
         state_.on_change();
@@ -247,6 +250,7 @@ base::Result<std::unique_ptr<Server>> Server::start(io::Loop& loop, Options opti
     if (!server->options_.socket.empty()) {
         server->expect_services();
     }
+    server->outbox_disk_.open(machine, server->options_.folder);
     server->carriers_.turn();
     return server;
 }

@@ -32,6 +32,7 @@
 #include "runtime/daemon/heap_trimmer.h"
 #include "runtime/daemon/in_process.h"
 #include "runtime/daemon/listeners.h"
+#include "runtime/daemon/outbox/outbox_disk.h"
 #include "runtime/daemon/rights.h"
 #include "runtime/daemon/stored_state.h"
 #include "runtime/daemon/streams/byte_streams.h"
@@ -158,6 +159,7 @@ private:
     Renewal renewal_;
     MeshConfigKeeper mesh_config_;
     StoredState state_;
+    OutboxDisk outbox_disk_{carriers_};
     SpanExporter spans_;
     std::shared_ptr<const io::TlsContext> tls_;  // null if there is no TLS
     transport::Admission admission_;

@@ -32,7 +32,7 @@ function(jetway_library name)
   target_link_libraries(library::${name} INTERFACE "$<IF:${links_archives},${archives},${${name}_LINK_LIBRARIES}>")
 endfunction()
 
-foreach(name libcrypto libssl libcares libuv yaml-cpp libedit libutf8proc)
+foreach(name libcrypto libssl libcares libuv yaml-cpp libedit libutf8proc sqlite3 zlib)
   jetway_library(${name})
 endforeach()
 

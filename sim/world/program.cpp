@@ -34,6 +34,9 @@ detail::Call call_of(detail::Call::Kind kind, const Program::Request& request) {
         detail::Packer(call.rest).text("stream").text(request.ticket);
         ++call.fields;
     }
+    if (request.durable) {
+        detail::make_durable(call, std::chrono::ceil<Duration>(*request.durable));
+    }
     detail::pack_fields(call, padding_of(request.padding), nullptr, request.number);
     return call;
 }
@@ -275,7 +278,8 @@ void Program::begin_jobs() {
             .is_duplicate = envelope.duplicate,
             .is_answer = is_answer,
             .error = error_of(envelope.error),
-            .ticket = taken.incoming.ticket};
+            .ticket = taken.incoming.ticket,
+            .call_id = envelope.call_id()};
         note_error(events_, job.number, envelope.error);
         running_[taken.number] = job.number;
         world_.at(world_.now() + events_.on_job(job), [this, id = taken.number, job] {

@@ -28,6 +28,7 @@ public:
         bool is_answer = false;  // to a hairpin
         base::Error error{};
         std::string ticket{};  // of a streamed call
+        std::string call_id{};
     };
     struct Request {
         std::string destination;
@@ -36,6 +37,7 @@ public:
         std::string ticket{};
         std::size_t padding = 0;                         // bytes
         base::Duration timeout = std::chrono::hours(3);  // most checks need a caller that stays
+        std::optional<base::Duration> durable{};         // its lifetime, or 0
     };
     struct Reply {
         bool fails = false;  // with the code `failed`

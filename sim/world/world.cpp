@@ -157,6 +157,9 @@ void World::start(HostId id, std::uint64_t incarnation) {
         const base::Duration age = now_ - handover->made_at;
         host.router->take_over(std::move(*handover), age, now_);
     }
+    if (host.disk) {
+        host.router->outbox(now_).open();
+    }
     if (!topology_.seeds.empty()) {
         start_discovery(id);
     }
@@ -210,6 +213,9 @@ void World::end_router(HostId id) {
         for (const auto& [statement, revocation] : host.router->revocations().all()) {
             host.revocations.push_back(revocation);
         }
+    }
+    if (host.disk) {
+        host.disk->interrupt(random_);
     }
     host.tunnels.reset();
     host.router.reset();
@@ -417,7 +423,7 @@ void World::turn(HostId id) {
             !is_quiet ||
                 (effects.reports.empty() && effects.dials.empty() && effects.probes.empty() &&
                  effects.pauses.empty() && effects.connects.empty() && effects.tunnels.empty() &&
-                 effects.streams.empty() && effects.direct_dials.empty() &&
+                 effects.streams.empty() && effects.direct_dials.empty() && !effects.has_disk_job &&
                  !effects.has_new_state && !effects.has_new_document && !effects.has_new_members),
             "a router that has only forwarded has only writes, so the daemon misses nothing");
         for (const base::Report& report : effects.reports) {
@@ -448,6 +454,9 @@ void World::turn(HostId id) {
             dial_direct(id, dial);
         }
         take_streams(id, effects);
+        if (effects.has_disk_job) {
+            begin_disk_job(id);
+        }
         for (const TerminalId terminal : effects.writes) {
             host.tunnels->write(terminal);
             flush(id, terminal);
@@ -508,6 +517,15 @@ void World::take_streams(HostId id, const router::Router::Effects& effects) {
                                                           {"ECONNREFUSED", "nobody listens"});
         }
     }
+}
+
+void World::begin_disk_job(HostId id) {
+    Host& host = *hosts_[id];
+    const base::Instant end = host.disk->begin(host.router->outbox(now_).take_job(), random_, now_);
+    at_router(id, end, [this, id, &host] {
+        host.router->outbox(now_).on_result(host.disk->finish(random_, now_), now_);
+        turn(id);
+    });
 }
 
 void World::arm(HostId id) {

@@ -26,6 +26,7 @@
 #include "router/discovery/membership.h"
 #include "router/router.h"
 #include "router/shutdown.h"
+#include "sim/world/disk.h"
 #include "sim/world/host_records.h"
 #include "sim/world/topology.h"
 #include "sim/world/tunnel_sockets.h"
@@ -85,6 +86,7 @@ struct Host {
     std::vector<std::size_t> links;          // for each configured link, its index in the topology
     std::unique_ptr<router::Router> router;  // null while it is down
     std::unique_ptr<TunnelSockets> tunnels;  // null, too
+    std::unique_ptr<Disk> disk;              // without one, its router has no outbox
     std::uint32_t life = 0;                  // counts the starts
     bool is_off = false;                     // it has no power, so it doesn't even refuse a dial
     bool is_gone = false;                    // it never comes back
@@ -295,6 +297,7 @@ private:
 
     // world.cpp: routers
     void take_streams(HostId id, const router::Router::Effects& effects);
+    void begin_disk_job(HostId id);
     void end_router(HostId id);
     void continue_shutdown(HostId id, const std::shared_ptr<router::Shutdown>& shutdown);
     void store_decisions(HostId id);

@@ -142,8 +142,10 @@ jetway_broken_test(router/services/breaker.cpp closing_breakers JETWAY_WITHOUT_C
 jetway_broken_test(router/delivery/outflows.cpp receipts JETWAY_WITHOUT_RECEIPTS)
 jetway_broken_test(router/delivery/inflows.cpp numbers JETWAY_WITHOUT_NUMBERS)
 jetway_broken_test(router/delivery/flow_receivers.cpp ahead JETWAY_WITHOUT_AHEAD)
+jetway_broken_test(router/outbox/intake.cpp sync JETWAY_WITHOUT_SYNC)
+jetway_broken_test(router/outbox/queue.cpp restored_marks JETWAY_WITHOUT_RESTORED_MARKS)
 # The libraries have those files in unity batches, and the first definition wins.
-foreach(rule backlogs mark doubt once recall request_tags closing_breakers receipts numbers ahead)
+foreach(rule backlogs mark doubt once recall request_tags closing_breakers receipts numbers ahead sync restored_marks)
   target_link_options(test_sim_without_${rule} PRIVATE LINKER:--allow-multiple-definition)
 endforeach()
 add_subdirectory(scenarios)

@@ -35,7 +35,7 @@ const std::vector<std::string> envelope_path = {
 const Rooms core =
     ground + Rooms(envelope_path.begin(), envelope_path.end()) + Rooms{"router/events"};
 const Rooms farm = {"router/pools", "router/jobs"};
-const Rooms features = farm + Rooms{"router/stream_ends", "router/topics", "router/direct"};
+const Rooms features = farm + Rooms{"router/stream_ends", "router/topics", "router/direct", "router/outbox"};
 const Rooms below_router = {"base",
                             "envelope",
                             "terminal",
@@ -82,6 +82,7 @@ const std::map<std::string, std::set<std::string>> may_include = {
     {"router/stream_ends", up_to_core},
     {"router/topics", up_to_core + Rooms{"router/stream_ends"}},
     {"router/direct", up_to_core + Rooms{"router/stream_ends"}},
+    {"router/outbox", up_to_core},
     {"router/control", up_to_core + features},
     {"router", up_to_core + features + Rooms{"router/control"}},
     {"router/discovery", mesh},

@@ -14,11 +14,11 @@ export interface Batch {
 }
 
 /** Throws TypeError if an item can't be sent, or JetwayError `too-large`. */
-export function packBatch(destination: string, headers: Packed | undefined, items: readonly unknown[]): Batch {
+export function packBatch(destination: string, headers: Packed | undefined, items: readonly unknown[], durable?: number): Batch {
   if (!Array.isArray(items)) {
     throw new TypeError("sendMany() takes an array, with the data of one message in each item");
   }
-  const head = frame(ENVELOPE, { destination, headers, data: null }).subarray(0, -1);
+  const head = frame(ENVELOPE, { destination, headers, "jetway:durable": durable, data: null }).subarray(0, -1);
   const { bytes, sizes } = encodeEach(head, items, BYTES_MAX);
   if (bytes.length > BYTES_MAX) {
     throw new JetwayError("too-large",

@@ -141,6 +141,9 @@ export class Calls {
       call.done([]);
       return undefined;
     }
+    if (message.fields.durable !== undefined && !this.#awaitStoring(message)) {
+      return undefined;
+    }
     const bytes = pack(message, this.#connection.address, now);
     this.outbox.remove(message);
     if (bytes.length > this.#connection.longest) {
@@ -157,6 +160,21 @@ export class Calls {
       this.asked.set(number, message);
     }
     return bytes;
+  }
+
+  // Returns false if the router would take the message for an ordinary one.
+  #awaitStoring(message: Message): boolean {
+    const why = "durable messages need a router of 0.7.0";
+    const { hasOutbox, unsettled } = this.#connection;
+    if (!hasOutbox) {
+      message.call === undefined ? this.giveUp(message, why) : this.#fail(message, "unsupported", why);
+    } else if (message.call !== undefined) {
+      unsettled.storing.add(message, (error) => {
+        this.forget(message);
+        error === undefined ? message.call?.done([]) : this.#failWith(message, error);
+      });
+    }
+    return hasOutbox;
   }
 
   #tooLarge(message: Message, size: number, now: number): void {
@@ -182,7 +200,7 @@ export class Calls {
     const written = this.writing;
     this.writing = [];
     for (const message of written) {
-      if (message.call?.kind === "send" && message.written && this.forget(message)) {
+      if (message.call?.kind === "send" && message.written && message.fields.durable === undefined && this.forget(message)) {
         message.call.done([]);
       }
     }
@@ -226,6 +244,8 @@ export class Calls {
       this.giveUp(message, `it could not be sent for ${ANSWER_WAITS / 1000} s`);
     } else if (call.kind === "requestAll" && message.written) {
       this.#endGather(message);
+    } else if (message.written && message.fields.durable !== undefined) {
+      this.#fail(message, "timeout", "the router has not said in time whether it has stored the message");
     } else if (message.written) {
       this.#fail(message, "timeout", `no answer from ${destination} within ${call.timeout} ms`);
     } else if (this.outbox.held(destination)) {
@@ -244,6 +264,7 @@ export class Calls {
 
   #failWith(message: Message, error: JetwayError): void {
     message.hasFailed = true;
+    this.#connection.unsettled.storing.forget(message);
     message.call?.failed(message.call.kind === "send" ? asFromSend(error) : error);
   }
 
@@ -286,6 +307,10 @@ export class Calls {
       const error = withEnvelopes(new JetwayError("link-lost", `an ${nameOf(message)} was dropped: ${why}`),
         () => Array.from({ length: count }, (_, index) => envelopeOf(message, index)));
       Object.defineProperty(error, "count", { value: count, configurable: true, writable: true });
+      if (message.fields.durable !== undefined) {
+        this.#connection.unsettled.storing.settle(message, error, count);
+        return;
+      }
       this.#connection.unsettled.note(message, error);
       this.#connection.host.refused(error);
     }

@@ -18,6 +18,7 @@ import { type Answer, Protocol } from "./protocol.js";
 import { Queue } from "./queue.js";
 import { Sent } from "./sent.js";
 import { FIRST_REMINDER } from "./shutdown.js";
+import { type Durable, lifetimeOf } from "./storing.js";
 import * as streams from "./streams.js";
 import type { LatestMessage, SubscribeOptions, TopicMessage } from "./subscriber.js";
 import { type CallbackSubscription, type LatestSubscription, type Subscription, type TopicCallback, TopicCalls } from "./topic_calls.js";
@@ -261,15 +262,16 @@ export class BaseClient {
 
   /**
    * Sends without waiting for an answer. Resolves when the operating system has the bytes. With
-   * `replyTo`, the answer goes to that service, and `id` is its `inReplyTo`.
+   * `replyTo`, the answer goes to that service, and `id` is its `inReplyTo`. With `durable`, it resolves when the
+   * router has the message on its disk.
    */
-  send(destination: string, data?: unknown, options: Call & { replyTo?: string; id?: Id } = {}): Promise<void> {
+  send(destination: string, data?: unknown, options: Call & Durable & { replyTo?: string; id?: Id } = {}): Promise<void> {
     const { replyTo, id } = options;
     const sent = Sent.make();
     const done = () => sent.succeed();
     const failed = (error: unknown) => this.#failSend(sent, destination, error);
     try {
-      const fields = { replyTo, id: id === undefined ? undefined : new Packed(encode(id)) };
+      const fields = { replyTo, id: id === undefined ? undefined : new Packed(encode(id)), durable: lifetimeOf(options) };
       if (options.signal === undefined) {
         this.#begin("send", destination, data, options, fields, done, failed);
         this.#turn();
@@ -286,7 +288,7 @@ export class BaseClient {
    * Sends each item as a message of its own, in order. This is faster than a send() for each. The messages can have
    * 1 MiB together, with their addresses and headers. If one item can't be encoded, none is sent.
    */
-  sendMany(destination: string, items: readonly unknown[], options: Call = {}): Promise<void> {
+  sendMany(destination: string, items: readonly unknown[], options: Call & Durable = {}): Promise<void> {
     const sent = Sent.make();
     this.#sendBatch(destination, items, options).then(() => sent.succeed(), (error) => this.#failSend(sent, destination, error));
     return sent;
@@ -427,24 +429,25 @@ export class BaseClient {
     });
   }
 
-  #begin(kind: ProtocolCall["kind"], destination: string, data: unknown, options: Call, { replyTo, id }: Fields,
+  #begin(kind: ProtocolCall["kind"], destination: string, data: unknown, options: Call, { replyTo, id, durable }: Fields,
     done: ProtocolCall["done"], failed: ProtocolCall["failed"]): ReturnType<Protocol["call"]> {
     const { timeout = this.#options.timeout ?? TIMEOUT } = options;
     const headers = withTrace(options.headers, currentTrace());
-    const fields = { replyTo, id, headers: headers && packHeaders(headers), data: new Packed(encode(data)) };
+    const fields = { replyTo, id, durable, headers: headers && packHeaders(headers), data: new Packed(encode(data)) };
     return this.#protocol.call({ kind, destination, fields, timeout, done, failed }, performance.now());
   }
 
-  async #sendBatch(destination: string, items: readonly unknown[], options: Call): Promise<void> {
+  async #sendBatch(destination: string, items: readonly unknown[], options: Call & Durable): Promise<void> {
     if ("replyTo" in options && options.replyTo !== undefined) {
       throw new TypeError("sendMany() takes no replyTo: use send() for each hairpin");
     }
     const { signal, timeout = this.#options.timeout ?? TIMEOUT } = options;
     const headers = withTrace(options.headers, currentTrace());
-    const batch = packBatch(destination, headers && packHeaders(headers), items);
+    const durable = lifetimeOf(options);
+    const batch = packBatch(destination, headers && packHeaders(headers), items, durable);
     if (batch.sizes.length > 0) {
       await this.#until(signal, (done, failed) => {
-        const message = this.#protocol.call({ kind: "send", destination, fields: { batch }, timeout, done, failed }, performance.now());
+        const message = this.#protocol.call({ kind: "send", destination, fields: { batch, durable }, timeout, done, failed }, performance.now());
         return () => message && this.#protocol.cancel(message);
       });
     }

@@ -51,6 +51,7 @@ export class Connection {
   phaseEnds = Infinity;
   why = ""; // there is no connection
   refusal: JetwayError | undefined; // while the router doesn't want this client
+  hasOutbox = false;
   longest = 0; // the highest length of a frame that the router accepts
   pings: { number: number; attachment?: Attachment }[] = []; // a PING with an attachment follows its ATTACH
   urgent: Uint8Array[] = []; // frames that go before all envelopes

@@ -1,6 +1,7 @@
 // What both entries of the package export, besides createClient() and Client.
 export type { Call, Handler, Options, Serving } from "./client.js";
 export { type Asked, type Envelope, type Id, Reply } from "./envelope.js";
+export type { Durable } from "./storing.js";
 export type { Parts } from "./streams.js";
 export { JetwayError } from "./error.js";
 export type { Mapping } from "./map.js";

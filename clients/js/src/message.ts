@@ -68,8 +68,9 @@ export function pack(message: Message, address: string, now: number): Uint8Array
   if (message.fields.batch !== undefined) {
     return message.fields.batch.bytes;
   }
-  const { call, deadline, destination, fields: { replyTo, stream, id, inReplyTo, headers, error, data }, from, number, returned } = message;
-  if (call?.kind === "send" && replyTo === undefined && id === undefined && headers === undefined && data !== undefined) {
+  const { call, deadline, destination, fields: { replyTo, stream, id, inReplyTo, headers, error, data, durable }, from, number, returned } = message;
+  if (call?.kind === "send" && replyTo === undefined && id === undefined && headers === undefined && durable === undefined &&
+    data !== undefined) {
     return plainEnvelope(destination, data.bytes);
   }
   const source = from?.live ? `${from.service.name}${address.slice(address.indexOf("@"))}` : undefined;
@@ -81,6 +82,7 @@ export function pack(message: Message, address: string, now: number): Uint8Array
     source, destination, replyTo, stream, inReplyTo, headers, error,
     id: number !== 0 ? number : id,
     "jetway:call": message.callKey,
+    "jetway:durable": durable,
     "jetway:answers": message.fields.answers,
     timeoutMs: number !== 0 ? Math.max(1, Math.ceil(deadline - now)) : undefined,
     data, // the last one: routers stop reading there

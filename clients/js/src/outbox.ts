@@ -12,7 +12,9 @@ export interface Fields {
   /** In the answer to a hairpin: the flow and the number of the hairpin. */
   answers?: [flow: string, number: number] | undefined;
   data?: Packed | undefined;
-  /** Several one-way envelopes, in place of all other fields. */
+  /** The lifetime of a durable message in ms, or 0. */
+  durable?: number | undefined;
+  /** Several one-way envelopes, in place of all fields but `durable`. */
   batch?: Batch;
 }
 

@@ -483,6 +483,7 @@ export class Protocol extends Connection {
       return;
     }
     this.address = String(hello.address);
+    this.hasOutbox = hello.outbox === true;
     this.longest = Number(hello.limits?.maxFrame ?? LONGEST_FRAME);
     this.#reader.longest = Math.max(this.longest, LONGEST_FRAME) + ROOM_FOR_ROUTERS;
     if (this.why !== "") {

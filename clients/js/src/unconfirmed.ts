@@ -84,5 +84,5 @@ export class Unconfirmed {
 function partBeyond(message: Message, taken: number): Message {
   const { batch } = message.fields;
   const count = message.ordinal - taken;
-  return batch !== undefined && count < batch.sizes.length ? { ...message, fields: { batch: lastOf(batch, count) } } : message;
+  return batch !== undefined && count < batch.sizes.length ? { ...message, fields: { ...message.fields, batch: lastOf(batch, count) } } : message;
 }

@@ -6,6 +6,7 @@ import { JetwayError, withEnvelopes } from "./error.js";
 import { ENVELOPE } from "./frames.js";
 import { type Message, pack } from "./message.js";
 import { decode } from "./msgpack.js";
+import { Storing } from "./storing.js";
 
 export const HANDLED = 0; // the kinds of fates
 export const RAISED = 1;
@@ -40,6 +41,7 @@ export class Unsettled {
   /** How many envelopes the earlier connections of the session have brought. */
   earlier = 0;
   readonly flushes = new Set<Flush>();
+  readonly storing = new Storing();
   /** It grows with each report, except for the failures from `closingMark` on. */
   outcomes = 0;
   /** Or else an `onError` that sends its message again would keep close() waiting for ever. */
@@ -91,9 +93,9 @@ export class Unsettled {
     this.#bytes += bytes;
     while (this.#bytes > KEPT_BYTES_MAX && this.#withoutData < this.#kept.length - 1) {
       const oldest = this.#kept[this.#withoutData++] as Kept;
-      const { replyTo, id, headers } = oldest.message.fields;
+      const { replyTo, id, headers, durable } = oldest.message.fields;
       const { returned: _, ...rest } = oldest.message;
-      oldest.message = { ...rest, call: undefined, fields: { replyTo, id, headers } };
+      oldest.message = { ...rest, call: undefined, fields: { replyTo, id, headers, durable } };
       this.#bytes -= oldest.bytes;
       oldest.bytes = 0;
     }
@@ -135,7 +137,8 @@ export class Unsettled {
         }
         continue;
       }
-      this.take(first, first + count, kind === HANDLED ? undefined : (message, index) => {
+      const onHandled = this.storing.isEmpty ? undefined : (message: Message) => this.storing.settle(message);
+      this.take(first, first + count, kind === HANDLED ? onHandled : (message, index) => {
         this.outcomes += (message.mark ?? 0) < this.closingMark ? 1 : 0;
         this.#fail(errorIn(error, "router@"), message, index, kind !== RAISED);
       });
@@ -176,7 +179,9 @@ export class Unsettled {
   }
 
   #fail(error: JetwayError, message: Message, index: number, isReported: boolean): void {
-    if (!message.hasFailed) { // else its send() has thrown
+    if (message.fields.durable !== undefined) {
+      this.storing.settle(message, error);
+    } else if (!message.hasFailed) { // else its send() has thrown
       this.note(message, withEnvelopes(error, () => [envelopeOf(message, index)]));
       if (isReported) {
         this.#report(error);

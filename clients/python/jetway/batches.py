@@ -24,15 +24,18 @@ class SendBatch(NamedTuple):
     def frames(self, flags: int = 0) -> bytes:
         heads = {size: HEADER.pack(self.overhead + size, ENVELOPE, flags, 0, 0) + self.head
                  for size in set(map(len, self.items))}
+        if len(heads) == 1:
+            return heads.popitem()[1].join([b"", *self.items])
         return b"".join([heads[len(item)] + item for item in self.items])
 
 
-def pack_batch(destination: str, items: Iterable[Any], headers: dict[str, str]) -> SendBatch:
+def pack_batch(destination: str, items: Iterable[Any], headers: dict[str, str],
+               durable: dict[str, Any] | None = None) -> SendBatch:
     """Raises TypeError if an item can't be sent, or JetwayError `too-large`. Any thread may call it."""
     if isinstance(items, (str, bytes, bytearray, memoryview, Mapping)):
         raise TypeError(f"send_many() takes a list with an item for each message, not {type(items).__name__}")
     pack = new_packer()
-    fields: dict[str, Any] = {"destination": destination}
+    fields: dict[str, Any] = {"destination": destination, **(durable or {})}
     if headers:
         fields["headers"] = dict(headers)
     head = pack(fields)

@@ -31,6 +31,7 @@ from .publications import Publication, checked_name, end_of, publication_of
 from .records import FLUSH, REQUEST, SEND
 from .shutdown import CLOSE_TIMEOUT, Latch, is_failure, run_on_thread
 from .signals import Listener
+from .storing import durable_fields
 
 __all__ = ["Client", "Envelope", "JetwayError", "Reply"]
 
@@ -148,28 +149,37 @@ class Client:
         return answers
 
     def send(self, destination: str, data: Any = None, *, reply_to: Optional[str] = None, id: Any = None,
-             headers: Optional[Dict[str, str]] = None, timeout: Optional[float] = None) -> None:
+             headers: Optional[Dict[str, str]] = None, timeout: Optional[float] = None, durable: bool = False,
+             expires: Optional[float] = None) -> None:
         """Sends one way. Returns when the operating system has the bytes: flush(handled=True) waits for the handler.
 
         With `reply_to`, the answer goes to that service. `id` comes back in its `in_reply_to`.
+        With `durable`, it returns when the router has the message on its disk. The router then delivers it, however
+        long that takes, unless it has waited for `expires` seconds.
         """
         seconds = self._client.timeout if timeout is None else timeout
         headers = trace.outgoing(headers)
 
         def begin(engine: Engine, waiter: Any) -> Call:
             now = time.monotonic()
-            return engine.core.send(destination, data, reply_to, id, headers, now, now + seconds, waiter)
+            return engine.core.send(destination, data, reply_to, id, headers, now, now + seconds, waiter,
+                                    durable_fields(durable, expires))
+        if durable or expires is not None:
+            self._call(begin)
+            return
         self._call_directly(SEND, {"destination": destination, **({"replyTo": reply_to} if reply_to else {}),
                                    **({} if id is None else {"id": id})}, data, headers, seconds, begin)
 
     def send_many(self, destination: str, items: Iterable[Any], *, headers: Optional[Dict[str, str]] = None,
-                  timeout: Optional[float] = None) -> None:
+                  timeout: Optional[float] = None, durable: bool = False, expires: Optional[float] = None) -> None:
         """Sends each item as a one-way message, in order. Returns when the operating system has all the bytes.
 
         The messages can have 1 MiB in all, with about 30 bytes of overhead each, and each has the `headers`.
         After an error with `may_have_run`, any number of them may have arrived. After any other error, none was sent.
+        `durable` and `expires` are as in send(), and all messages share one sync.
         """
-        batch = pack_batch(destination, items, checked_headers(trace.outgoing(headers) or {}))
+        batch = pack_batch(destination, items, checked_headers(trace.outgoing(headers) or {}),
+                           durable_fields(durable, expires))
         seconds = self._client.timeout if timeout is None else timeout
         self._call(lambda engine, waiter: engine.core.send_many(batch, time.monotonic() + seconds, waiter))
 

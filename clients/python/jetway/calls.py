@@ -10,8 +10,8 @@ from . import trace
 from .batches import SendBatch
 from .connection import FOREVER, Connection, Failed, Problem
 from .holds import Hold
-from .messages import (AFTER_LENGTH, ANSWERS_KEY, DATA_KEY, ENVELOPE, HEADER, NIL, SETTLES, Envelope, JetwayError,
-                       as_sent, from_send, not_run)
+from .messages import (AFTER_LENGTH, ANSWERS_KEY, DATA_KEY, DURABLE_KEY, ENVELOPE, HEADER, NIL, SETTLES, Envelope,
+                       JetwayError, as_sent, from_send, not_run)
 from .records import ANSWER, GATHER, REQUEST, SEND, SERVE, SETTLE, Call, Origin, Service
 from .roll import Roll
 
@@ -37,6 +37,8 @@ class Calls:
         self.count = 0                  # open calls of the program
         self.answer_bytes = 0           # of answers that wait to be written
         self.on_serve_ended: Callable[[Call], None] = lambda _: None  # before the router had the name
+        self._storing = connection.unsettled.storing.calls
+        connection.unsettled.storing.end = self.end
 
     def begin(self, call: Call) -> Call:
         if self.may_begin(call):
@@ -104,7 +106,7 @@ class Calls:
         """The operating system has all that was being written."""
         writing, self.writing = self.writing, []
         for call in writing:
-            if call.open and (call.kind is SEND or call.kind is ANSWER):
+            if call.open and (call.kind is ANSWER or (call.kind is SEND and call.mark not in self._storing)):
                 self.end(call)
 
     def take_answer(self, envelope: Envelope) -> bool:
@@ -139,6 +141,16 @@ class Calls:
         if not fields:  # see wait_for_router()
             self.end(call)
             return 0
+        if DURABLE_KEY in fields and not self._connection.has_outbox:
+            why = "durable messages need a router of 0.7.0"
+            if call.kind is SEND:
+                self.fail(call, "unsupported", why)
+            else:
+                self.answer_bytes -= len(call.data) + ANSWER_OVERHEAD
+                self.give_up(call, why)
+            return 0
+        if DURABLE_KEY in fields and call.kind is SEND:
+            self._connection.unsettled.storing.add(call)
         if call.batch is not None:
             return self._write_batch(call, call.batch, parts, now)
         if call.kind is ANSWER:
@@ -213,6 +225,8 @@ class Calls:
             self.fail(call, "overloaded", f"{call.destination} takes nothing at the moment")
         elif call.kind is GATHER:
             self._end_gather(call)
+        elif call.mark in self._storing:
+            self.fail(call, "timeout", "the router has not said in time whether it has stored the message")
         else:
             self.fail(call, "timeout", f"no answer from {call.destination} in time")
 
@@ -223,7 +237,8 @@ class Calls:
                 from_send(call.error)
             if code not in ("link-lost", "timeout"):
                 is_written = call.queue is None and (call.number in self.asked or call in self.writing or
-                                                     call.kind is SETTLE)
+                                                     call.kind is SETTLE or
+                                                     (call.mark in self._storing and code == "closed"))
                 (as_sent if is_written else not_run)(call.error)
             self.unqueue(call)
             self.end(call)
@@ -254,6 +269,8 @@ class Calls:
         else:
             error = JetwayError("link-lost", f"{'an answer' if is_answer else 'a one-way envelope'} was lost: {why}")
             error.destination = call.destination
+            if DURABLE_KEY in call.fields:
+                return self._connection.unsettled.storing.settle([(call, data)], error)
             if call.mark:
                 self._connection.unsettled.note(call, error)
             self._connection.events.append(Failed(error, [(call, data)]) if call.mark else Problem(error))
@@ -287,6 +304,8 @@ class Calls:
         if call.kind is GATHER:
             self._rolls.pop(call.number, None)
         if call.kind is not ANSWER:
+            if self._storing:
+                self._storing.pop(call.mark, None)
             self.count -= 1
             self._connection.events.append(call)
 
@@ -309,7 +328,8 @@ class Calls:
             self.give_up(call, "the client was closed")
 
     def close(self) -> None:
-        for call in [*self.asked.values(), *self.writing, *self.unwritten(), *self._connection.unsettled.flushes]:
+        for call in [*self.asked.values(), *self.writing, *self.unwritten(), *self._connection.unsettled.flushes,
+                     *(waiting.call for waiting in self._storing.values())]:
             if call.kind is not ANSWER:
                 self.fail(call, "closed", "the client was closed")
             elif call.queue is not None:

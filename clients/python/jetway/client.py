@@ -25,6 +25,7 @@ from .publications import Publication, checked_name, end_of, publication_of
 from .pubsub import Subscription
 from .records import FLUSH
 from .shutdown import CLOSE_TIMEOUT, Latch, Shutdown, is_failure, run_on_loop
+from .storing import durable_fields
 from .subscriber import Message
 from .tasks import start_task
 
@@ -149,13 +150,16 @@ class Client:
         return answers
 
     async def send(self, destination: str, data: Any = None, *, reply_to: Optional[str] = None, id: Any = None,
-                   headers: Optional[Headers] = None, timeout: Optional[float] = None) -> None:
+                   headers: Optional[Headers] = None, timeout: Optional[float] = None, durable: bool = False,
+                   expires: Optional[float] = None) -> None:
         """Sends one way. Returns when the operating system has the bytes: flush(handled=True) waits for the handler.
 
         With `reply_to`, the answer goes to that service. `id` comes back in its `in_reply_to`.
+        With `durable`, it returns when the router has the message on its disk. The router then delivers it, however
+        long that takes, unless it has waited for `expires` seconds.
         """
         engine = self.engine()
-        if id is None and not (reply_to or headers) and trace.current.get() is None:
+        if id is None and expires is None and not (reply_to or headers or durable) and trace.current.get() is None:
             sent = engine.send_at_once(destination, data, self.timeout if timeout is None else timeout)
             if sent is True:
                 return
@@ -165,17 +169,19 @@ class Client:
         waiter = engine.loop.create_future()
         now = time.monotonic()
         call = engine.core.send(destination, data, reply_to, id, trace.outgoing(headers), now,
-                                now + (self.timeout if timeout is None else timeout), waiter)
+                                now + (self.timeout if timeout is None else timeout), waiter, durable_fields(durable, expires))
         await self._end(engine, call, waiter)
 
     async def send_many(self, destination: str, items: Iterable[Any], *, headers: Optional[Headers] = None,
-                        timeout: Optional[float] = None) -> None:
+                        timeout: Optional[float] = None, durable: bool = False, expires: Optional[float] = None) -> None:
         """Sends each item as a one-way message, in order. Returns when the operating system has all the bytes.
 
         The messages can have 1 MiB in all, with about 30 bytes of overhead each, and each has the `headers`.
         After an error with `may_have_run`, any number of them may have arrived. After any other error, none was sent.
+        `durable` and `expires` are as in send(), and all messages share one sync.
         """
-        batch = pack_batch(destination, items, checked_headers(trace.outgoing(headers) or {}))
+        batch = pack_batch(destination, items, checked_headers(trace.outgoing(headers) or {}),
+                           durable_fields(durable, expires))
         engine = self.engine()
         waiter = engine.loop.create_future()
         deadline = time.monotonic() + (self.timeout if timeout is None else timeout)

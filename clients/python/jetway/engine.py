@@ -596,13 +596,16 @@ class Engine:
         def on_wait() -> None:
             waits.append(True)
 
+        def awaitable_of(work: Awaitable[Any]) -> Awaitable[Any]:
+            return work
+
         async def call(message: Message) -> bool:
             self._in_callback.add(task)
             try:
                 if function.on_loop:
                     await call_in_own_context(callback, message, on_wait)
                 elif inspect.isawaitable(work := await self.in_thread(callback, message)):
-                    await call_in_own_context(lambda given: given, work, on_wait)
+                    await call_in_own_context(awaitable_of, work, on_wait)
             except (GeneratorExit, asyncio.CancelledError):
                 raise
             except BaseException as error:

@@ -27,6 +27,7 @@ LONG_SIZE = 64 << 10              # beyond it, a copy costs more than the code t
 DETAIL_SIZE_MAX = 4096
 NIL = b"\xc0"
 DATA_KEY = b"\xa4data"
+DURABLE_KEY = "jetway:durable"    # the lifetime of a durable message in ms, or 0
 CALL_KEY = "jetway:call"          # stands for `id` in the call's id
 ANSWERS_KEY = "jetway:answers"    # in a hairpin's answer: the place of the hairpin in its flow
 MAP_HEADER = "jetway:map"

@@ -135,9 +135,9 @@ class Protocol(Connection):
         return self._send(Call(GATHER if gather else REQUEST, number, destination, fields, body, deadline, waiter))
 
     def send(self, destination: str, data: Any, reply_to: Optional[str], id: Any, headers: Optional[Dict[str, str]],
-             now: float, deadline: float, waiter: Any = None) -> Call:
-        """Sends one way. The call ends when the operating system has the bytes."""
-        fields: Dict[str, Any] = {"destination": destination}
+             now: float, deadline: float, waiter: Any = None, durable: Optional[Dict[str, Any]] = None) -> Call:
+        """Sends one way. The call ends when the operating system has the bytes, or with `durable` the router's disk."""
+        fields: Dict[str, Any] = {"destination": destination, **durable} if durable else {"destination": destination}
         if reply_to:
             fields["replyTo"] = reply_to
         if id is not None:
@@ -544,6 +544,7 @@ class Protocol(Connection):
         self.machine = hello.get("machineId", "")
         self.max_frame = hello.get("limits", {}).get("maxFrame", MAX_FRAME)
         self._reader.max_frame = max(MAX_FRAME, self.max_frame)
+        self.has_outbox = hello.get("outbox") is True
         self.address = hello["address"]
         self.refusal = None
         self._greeted_at = now

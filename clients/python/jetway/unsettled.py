@@ -8,8 +8,9 @@ from collections.abc import Callable
 from itertools import repeat
 from typing import Any
 
-from .messages import FAILED_ENVELOPES, Envelope, JetwayError, error_in, unpack
+from .messages import DURABLE_KEY, FAILED_ENVELOPES, Envelope, JetwayError, error_in, unpack
 from .records import Call
+from .storing import Storing
 
 HANDLED, RAISED, FAILED, REFUSED, RELEASED, DOUBTED, QUEUED = range(7)  # the kinds of fates
 KEPT_SIZE_MAX = 32 << 20
@@ -84,6 +85,7 @@ class Unsettled:
         self.flushes: list[Call] = []   # each waits for the messages before it
         self.outcomes = 0               # grows with each report, except for the failures from `closing_mark` on
         self.closing_mark = 1 << 64     # or else an on_error that resends would keep close() waiting for ever
+        self.storing = Storing()
         self._on_failed = on_failed
         self._kept: dict[int, Kept] = {}
         self._queued: set[int] = set()  # the numbers of those that a pool has
@@ -125,7 +127,7 @@ class Unsettled:
         kept = self._kept
         numbers = range(first, end) if end - first <= len(kept) else [one for one in kept if first <= one < end]
         taken = [message for number in numbers if (message := kept.pop(number, None)) is not None]
-        self._size -= sum([len(data) for _, data in taken])
+        self._size = self._size - sum([len(data) for _, data in taken]) if kept else 0
         if self._queued:
             self._queued.difference_update(numbers)
         return taken
@@ -142,6 +144,8 @@ class Unsettled:
             self.outcomes += kind in (HANDLED, QUEUED) or any(call.mark < self.closing_mark for call, _ in messages)
             if kind != HANDLED and messages:
                 self._fail(error_in(fields, "router@"), messages, kind != RAISED)
+            elif self.storing.calls:
+                self.storing.settle(messages, None)
 
     def fail_all(self, why: str) -> None:
         if self._kept:
@@ -149,7 +153,9 @@ class Unsettled:
                        self.take(0, 1 << 64), True)
 
     def _fail(self, error: JetwayError, messages: list[Kept], is_reported: bool) -> None:
-        messages = [message for message in messages if message[0].error is None]  # the others have raised theirs
+        self.storing.settle(messages, error)
+        messages = [(call, data) for call, data in messages
+                    if call.error is None and DURABLE_KEY not in call.fields]  # the others raise theirs
         if messages:
             first = min(messages, key=lambda message: message[0].mark)
             own = copy.copy(error)

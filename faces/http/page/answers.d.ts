@@ -42,6 +42,7 @@ interface Statistics {
   uptimeMs: number;
   state: string;
   envelopes: { received: number };
+  outbox?: { waiting: number; oldestMs: number; dead: number; orphans: number; problem: string; damage: string };
   messages?: { unsettled: number; resent: number; released: number; failed: number };
   terminals: { peer: string; bytesIn: number; bytesOut: number; envelopesIn: number; envelopesOut: number }[];
   links: LinkReport[];

@@ -33,6 +33,12 @@ function problemsOf({ mesh, links }) {
       badge("open"),
       h("span", {}, "The breaker of ", machineLink(caller), " for ", serviceLink(service), ` at ${machineId}`),
     ]),
+    ...mesh.sortedMachines.flatMap(({ name, statistics }) => {
+      const { dead = 0, problem = "", damage = "" } = statistics?.outbox ?? {};
+      const reason = problem || damage || (dead > 0 && format.plural(dead, "dead letter"));
+      const text = h("span", {}, "The outbox of ", machineLink(name), h("div", { class: "reason" }, reason));
+      return reason ? [[badge("error", "outbox"), text]] : [];
+    }),
   ];
 }
 

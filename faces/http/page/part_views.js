@@ -71,6 +71,14 @@ const messagesNote = ({ unsettled, resent, released, failed }) =>
   unsettled + resent + released + failed > 0 &&
   ui.note(`Messages from here: ${unsettled} unsettled, ${resent} resent, ${released} released, ${failed} failed.`);
 
+/** @param {NonNullable<Statistics["outbox"]>} outbox */
+const outboxNote = ({ waiting, oldestMs, dead, orphans }) =>
+  waiting + dead + orphans > 0 &&
+  ui.note(
+    `Outbox: ${format.plural(waiting, "durable message")}` +
+      `${waiting > 0 ? `, the oldest for ${format.age(oldestMs)}` : ""}; ${format.plural(dead + orphans, "dead letter")}.`,
+  );
+
 /** @param {Context} context @returns {View} */
 export function machineView(context) {
   const { mesh, links, place } = context;
@@ -104,6 +112,7 @@ export function machineView(context) {
             ["Memory", format.bytes(statistics.process.residentBytes)],
           ]),
         statistics?.messages && messagesNote(statistics.messages),
+        statistics?.outbox && outboxNote(statistics.outbox),
         statistics && ui.note(`Version ${statistics.version}, running for ${format.age(statistics.uptimeMs)}.`),
       ),
       machine.roles.length > 0 && ui.note(`Roles: ${machine.roles.join(", ")}.`),

@@ -16,6 +16,8 @@ add_executable(service {ROOT}/clients/cpp/examples/service.cpp)
 target_link_libraries(service jetway::client)
 add_executable(own_loop {ROOT}/clients/cpp/examples/own_loop.cpp)
 target_link_libraries(own_loop jetway::compiled)
+add_executable(durable {ROOT}/clients/cpp/examples/durable.cpp)
+target_link_libraries(durable jetway::compiled)
 add_executable(topics topics.cpp)
 target_link_libraries(topics jetway::compiled)
 target_compile_options(topics PRIVATE -Wall -Wextra -Wpedantic -Werror)
@@ -56,6 +58,10 @@ class Installed(TestCase):
             print("Ada", file=loop.stdin, flush=True)
             self.assertIn("hello, Ada\n", loop.stdout)
         self.assertEqual(loop.returncode, 0)
+
+        self.call(*there, "mine/durable")
+        self.assertEqual([(queue["destination"], queue["waiting"]) for queue in router.ask("outbox")["queues"]],
+                         [("store", 3), ("valve@truck-7", 1)])
 
         display = self.world.process("topics", *there, folder / "mine/topics")
         display.expected = (-signal.SIGTERM,)

@@ -258,6 +258,17 @@ class Joined(WithRelease):
             self.await_service(caller, f"db-{server}")
             self.assertEqual(self.succeeds(self.jetway(caller, "connect", f"db-{server}", stdin=text)), text)
 
+    def test_an_old_router_takes_durable_messages_but_sends_none(self):
+        with self.program_of("new"):
+            done = harness.run_jetway("send", "for-old", "row", "--durable", socket=self.routers["old"].socket)
+        self.assertIn("durable messages need a router of 0.7.0", done.stderr)
+        self.succeeds(self.jetway("new", "send", "for-new", "row", "--durable", "--count", "20"))
+        runs = self.world.write("runs", "")
+        self.world.process("store", harness.BINARY, "serve", "for-new", "--exec", f"echo $JETWAY_CALL_ID >>{runs}",
+                           "--socket", self.routers["old"].socket)
+        self.succeeds(self.jetway("new", "outbox", "wait", "--for", "15s"))
+        self.assertEqual((len(ids := runs.read_text().split()), len(set(ids))), (20, 20))
+
     def test_a_pool_has_workers_of_both_releases(self):
         for machine in ("old", "new"):
             self.world.serve(self.routers[machine], "work", handler=lambda _, name=machine: name)

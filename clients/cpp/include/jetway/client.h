@@ -104,6 +104,12 @@ public:
     void send_many(const std::string& destination, const std::vector<Value>& items,
                    const Headers& headers = {});
 
+    // The same two for durable messages. They return when the router has synced them to its disk.
+    void send(Durable how, const std::string& destination, const Value& data = {},
+              const std::string& reply_to = {}, const Value& id = {}, const Headers& headers = {});
+    void send_many(Durable how, const std::string& destination, const std::vector<Value>& items,
+                   const Headers& headers = {});
+
     // Publishes a message on a topic, such as `video/door`. It never waits for subscribers. The first message of a
     // name waits for the router, and throws JetwayError if that refuses it. Later ones are written in the
     // background. Without a router, the client keeps the newest 8 MiB.

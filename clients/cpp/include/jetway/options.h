@@ -29,6 +29,13 @@ struct Options {
     bool batch_writes = false;
 };
 
+// With this as its first argument, send() returns when the message is on the router's disk. The router
+// then delivers it, however long that takes, unless it has waited for `expires`.
+struct Durable {
+    Duration expires{};
+};
+inline constexpr Durable durable{};
+
 struct Serving {
     int concurrency = 1;  // how many requests the handler works on at the same time
     int weight = 1;       // a service with 2 gets twice as many requests as one with 1

@@ -103,6 +103,20 @@ tests:
       - expr: count by (machine) (ALERTS{alertstate="firing"})
         eval_time: 200m
         exp_samples: [{labels: '{machine="hub"}', value: 1}]
+  - interval: 1m  # outboxes: only a short wait is no finding
+    input_series:
+      - {series: 'jetway_outbox_dead_letters{machine="dead",kind="durable"}', values: 1+0x5}
+      - {series: 'jetway_outbox_oldest_seconds{machine="old"}', values: 3600+60x5}
+      - {series: 'jetway_outbox_oldest_seconds{machine="calm"}', values: 0+60x5}
+      - {series: 'jetway_outbox_bytes{machine="full"}', values: 80+0x5}
+      - {series: 'jetway_outbox_capacity_bytes{machine="full"}', values: 100+0x5}
+    promql_expr_test:
+      - expr: count by (alertname, machine) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="JetwayDeadLetters",machine="dead"}', value: 1}
+          - {labels: '{alertname="JetwayOutboxOld",machine="old"}', value: 1}
+          - {labels: '{alertname="JetwayOutboxFullOrBroken",machine="full"}', value: 1}
   - interval: 1m  # a pool with jobs of 2 s is healthy
     input_series:
       - {series: 'jetway_service_response_seconds_bucket{service="render",le="1"}', values: 0+0x20}

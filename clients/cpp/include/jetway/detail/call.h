@@ -46,6 +46,7 @@ struct Call {
     std::uint8_t flags = 0;  // of its frame
     bool is_refusal = false;
     bool is_message = false;    // the router settles it. Calls sets this
+    bool is_durable = false;    // it is done only when the router has settled it
     bool has_call_key = false;  // `jetway:call`, since the program's own `id` needn't be unique
     bool follows_progress =
         false;  // its timeout begins anew while a held destination makes progress
@@ -57,6 +58,16 @@ struct Call {
     bool asks() const { return kind == Kind::request || kind == Kind::gather; }
     std::size_t envelopes() const { return batched > 0 ? batched : 1; }
 };
+
+// Call it before pack_fields(). Throws `usage`.
+inline void make_durable(Call& call, Duration expires) {
+    if (expires < Duration::zero()) {
+        throw not_run(JetwayError("usage", "`expires` must not be negative"));
+    }
+    Packer(call.rest).text("jetway:durable").number(static_cast<std::uint64_t>(expires.count()));
+    ++call.fields;
+    call.is_durable = true;
+}
 
 // Adds the fields that all envelopes can have. `data` comes last, so that routers needn't read it.
 inline void pack_fields(Call& call, const Headers& headers, const JetwayError* error,

@@ -122,6 +122,7 @@ public:
         return is_written ? std::optional<std::string>(std::move(destination)) : std::nullopt;
     }
 
+    void set_has_outbox(bool has_outbox) { has_outbox_ = has_outbox; }
     // The connection is ready for envelopes.
     void opened(std::string machine, std::size_t max_frame) {
         envelopes_written_ = confirmed_ = 0;
@@ -279,6 +280,8 @@ public:
 
     // Ends everything that isn't done, because the program closes the client.
     void end() {
+        unsettled_.storing().fail_all(
+            JetwayError("link-lost", "the client was closed before the router had stored it"));
         for (const std::uint64_t id : ids()) {
             const Entry& entry = calls_.at(id);
             if (entry.step == Step::written && entry.call.asks()) {
@@ -381,6 +384,7 @@ public:
 
     // Ends the calls whose time is over.
     void expire(Time now) {
+        unsettled_.storing().expire(now);
         while (!deadlines_.empty() && deadlines_.begin()->first <= now) {
             const std::uint64_t id = deadlines_.begin()->second;
             Entry& entry = calls_.at(id);
@@ -397,7 +401,8 @@ public:
     }
 
     Time next_deadline() const {
-        return deadlines_.empty() ? Time::max() : deadlines_.begin()->first;
+        return std::min(deadlines_.empty() ? Time::max() : deadlines_.begin()->first,
+                        unsettled_.storing().next_deadline());
     }
 
     // Says whether this connection has, or had, a service. Only then can answers have its name.
@@ -454,6 +459,10 @@ private:
         kept.fields = call.fields;
         kept.batched = call.batched;
         kept.is_message = call.is_message;
+        kept.is_durable = call.is_durable;
+        if (call.is_durable && call.kind == Call::Kind::send) {
+            unsettled_.storing().add(id, call, entry.deadline);
+        }
         kept.rest = std::move(call.rest);
         if (!call.asks()) {
             kept.destination = std::move(call.destination);
@@ -578,6 +587,9 @@ private:
 
     void write(Bytes& output, std::uint64_t id, Entry& entry, Time now) {
         Call& call = entry.call;
+        if (call.is_durable && !has_outbox_) {
+            return fail(id, JetwayError("unsupported", "durable messages need a router of 0.7.0"));
+        }
         if (call.batched > 0) {
             return write_batch(output, id, entry);
         }
@@ -715,6 +727,7 @@ private:
 
     std::function<void(const Call& answer, const JetwayError& why)> dropped_;
     std::function<void(const JetwayError&)> lost_;
+    bool has_outbox_ = false;  // the router
     std::map<std::uint64_t, Entry> calls_;  // by `id`, and so in the order in which they began
     std::set<std::pair<Time, std::uint64_t>> deadlines_;
     std::deque<std::uint64_t> queue_;  // to be written. Some may have left this step meanwhile

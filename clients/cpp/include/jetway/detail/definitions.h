@@ -25,6 +25,38 @@ inline Call call_of(Call::Kind kind, const Options& options, const std::string& 
     return made;
 }
 
+inline Call message_of(const std::string& reply_to, const Value& id) {
+    Call sent;
+    sent.kind = Call::Kind::send;
+    sent.has_call_key = !reply_to.empty() || !id.is_nil();
+    Packer packer(sent.rest);
+    if (!reply_to.empty()) {
+        packer.text("replyTo").text(reply_to);
+        ++sent.fields;
+    }
+    if (!id.is_nil()) {
+        packer.text("id").value(id);
+        ++sent.fields;
+    }
+    return sent;
+}
+
+inline void throw_error(const Outcome& outcome) {
+    if (outcome.error) {
+        throw JetwayError(*outcome.error);
+    }
+}
+
+inline void send_batch(Engine& engine, Call batch, const Options& options,
+                       const std::string& destination, const std::vector<Value>& items,
+                       const Headers& headers) {
+    if (!items.empty()) {
+        fill_call(batch, options, destination, {}, {}, headers);
+        pack_batch(batch, items);
+        throw_error(engine.wait(std::move(batch)));
+    }
+}
+
 inline Envelope open_answer(const Incoming& answer) {
     try {
         return answer.open();
@@ -153,36 +185,30 @@ JETWAY_INLINE std::vector<Envelope> Client::request_all(const std::string& desti
 JETWAY_INLINE void Client::send(const std::string& destination, const Value& data,
                                 const std::string& reply_to, const Value& id,
                                 const Headers& headers) {
-    detail::Call sent;
-    sent.kind = detail::Call::Kind::send;
-    sent.has_call_key = !reply_to.empty() || !id.is_nil();
-    detail::Packer packer(sent.rest);
-    if (!reply_to.empty()) {
-        packer.text("replyTo").text(reply_to);
-        ++sent.fields;
-    }
-    if (!id.is_nil()) {
-        packer.text("id").value(id);
-        ++sent.fields;
-    }
+    detail::Call sent = detail::message_of(reply_to, id);
     detail::fill_call(sent, options_, destination, data, {}, headers);
-    const detail::Outcome outcome = engine().wait(std::move(sent));
-    if (outcome.error) {
-        throw JetwayError(*outcome.error);
-    }
+    detail::throw_error(engine().wait(std::move(sent)));
+}
+
+JETWAY_INLINE void Client::send(Durable how, const std::string& destination, const Value& data,
+                                const std::string& reply_to, const Value& id,
+                                const Headers& headers) {
+    detail::Call sent = detail::message_of(reply_to, id);
+    detail::make_durable(sent, how.expires);
+    detail::fill_call(sent, options_, destination, data, {}, headers);
+    detail::throw_error(engine().wait(std::move(sent)));
 }
 
 JETWAY_INLINE void Client::send_many(const std::string& destination,
                                      const std::vector<Value>& items, const Headers& headers) {
-    if (items.empty()) {
-        return;
-    }
-    detail::Call batch =
-        detail::call_of(detail::Call::Kind::send, options_, destination, {}, {}, headers);
-    detail::pack_batch(batch, items);
-    if (const detail::Outcome outcome = engine().wait(std::move(batch)); outcome.error) {
-        throw JetwayError(*outcome.error);
-    }
+    detail::send_batch(engine(), detail::message_of({}, {}), options_, destination, items, headers);
+}
+
+JETWAY_INLINE void Client::send_many(Durable how, const std::string& destination,
+                                     const std::vector<Value>& items, const Headers& headers) {
+    detail::Call batch = detail::message_of({}, {});
+    detail::make_durable(batch, how.expires);
+    detail::send_batch(engine(), std::move(batch), options_, destination, items, headers);
 }
 
 JETWAY_INLINE void Client::publish(std::string_view topic, const Value& data) {

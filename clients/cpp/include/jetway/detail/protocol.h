@@ -576,6 +576,7 @@ private:
         connected_ = now;
         events_.log(6, "connected as " + address_);
         events_.connected(address_);
+        calls_.set_has_outbox(hello["outbox"] == Value(true));
         calls_.opened(address_.substr(address_.find('@') + 1), max_frame);
         topics_.opened(max_frame, now);
         if (std::exchange(was_greeted_, true)) {

@@ -12,6 +12,7 @@
 #include "jetway/detail/batch.h"
 #include "jetway/detail/failures.h"
 #include "jetway/detail/flows.h"
+#include "jetway/detail/storing.h"
 #include "jetway/detail/unconfirmed.h"
 
 namespace jetway::detail {
@@ -30,6 +31,8 @@ public:
     // How many envelopes the earlier connections of the session have brought.
     std::uint64_t earlier() const { return earlier_; }
     Failures& failures() { return failures_; }
+    Storing& storing() { return storing_; }
+    const Storing& storing() const { return storing_; }
 
     void begin_connection(std::uint64_t earlier) {
         if (earlier == 0) {
@@ -208,10 +211,21 @@ private:
         bytes_ += call.rest.size();
     }
 
+    static std::size_t open_in(const Kept& kept, std::size_t from, std::size_t to) {
+        std::size_t count = 0;
+        for (std::size_t index = from; index < to; ++index) {
+            count += kept.is_settled.empty() || !kept.is_settled[index] ? 1U : 0U;
+        }
+        return count;
+    }
+
     // Reports the messages from `from` to before `to` that aren't settled.
     void fail(const Kept& kept, std::size_t from, std::size_t to, const JetwayError& error,
               bool is_reported) {
         const Call& call = kept.call;
+        if (call.is_durable) {  // its own call has the error
+            return storing_.settle(kept.id, open_in(kept, from, to), &error);
+        }
         const std::uint8_t* frame = call.rest.data();
         bool is_first = true;
         for (std::size_t index = 0; index < to; ++index) {
@@ -246,6 +260,8 @@ private:
             const std::size_t to = std::min<std::uint64_t>(end - own_first, kept.count);
             if (error != nullptr) {
                 fail(kept, from, to, *error, is_reported);
+            } else if (kept.call.is_durable) {
+                storing_.settle(kept.id, open_in(kept, from, to), nullptr);
             }
             outcomes_ += error == nullptr || kept.id < closing_mark_ ? 1 : 0;
             if (to - from == kept.count) {
@@ -269,6 +285,7 @@ private:
     std::uint64_t outcomes_ = 0;
     std::uint64_t closing_mark_ = UINT64_MAX;
     Failures failures_;
+    Storing storing_;
     Flushes flushes_;
     std::optional<JetwayError> unheard_;  // the first failure that no flush has thrown
 };

@@ -1,0 +1,13 @@
+// What people see of an outbox: the text of `outbox`, and the findings of `doctor`.
+#pragma once
+
+#include "faces/console/doctor.h"
+
+namespace jetway::console {
+
+std::string outbox_text(const envelope::Json& answer, bool colour);
+// `messages` is from the action `list`.
+std::string letters_text(const envelope::Json& messages, bool colour);
+void find_outbox_troubles(const RouterAnswers& router, std::vector<Finding>& found);
+
+}  // namespace jetway::console

@@ -1,0 +1,376 @@
+#include "sim/workloads/durable_messages.h"
+
+#include <array>
+#include <deque>
+
+#include "sim/checks/checker.h"
+#include "sim/checks/durable_ledger.h"
+
+namespace jetway::sim {
+
+namespace {
+
+using router::outbox::Shelf;
+using std::chrono::milliseconds;
+using std::chrono::seconds;
+
+class DurableMessages {
+public:
+    DurableMessages(std::uint64_t seed, bool tells_story)
+        : random_(seed ^ 0xd07ab1eU),
+          world_(draw_chain(random_), {}, seed),
+          checker_({.loops = true, .envelopes = false, .story = tells_story}),
+          use_(static_cast<Use>(random_.below(use_names.size()))),
+          ledger_(use_ != Use::reruns && use_ != Use::pool),
+          has_failures_(random_.below(3) == 0),
+          padding_max_(random_.below(4) == 0 ? 20'000 : 50),
+          is_busy_(world_.hosts()),
+          has_forgotten_(world_.hosts()) {
+        world_.observe(&checker_);
+        world_.host(0).disk = std::make_unique<Disk>();
+        disk().delay_max = std::array{1, 5, 50, 1'000}.at(random_.below(4)) * milliseconds(1);
+        world_.host(0).options.outbox_size = random_.below(6) == 0 ? 200'000 : 1U << 30U;
+        for (HostId host = 0; host < world_.hosts(); ++host) {
+            world_.host(host).options.wait = router::Options::usual_wait;
+            world_.host(host).has_state = true;
+            start(host);
+        }
+        instances_.push_back({"store", any_host()});
+        if (use_ >= Use::reruns) {
+            instances_.push_back({use_ == Use::hairpin ? "sink" : "store", any_host()});
+        }
+        for (Instance& instance : instances_) {
+            begin_program(instance);
+        }
+        begin_senders();
+    }
+
+    PipelineOutcome run() {
+        if (use_ == Use::reruns || use_ == Use::pool) {
+            pass(seconds(3));
+            world_.ask(0, {.name = "policy",
+                           .texts = {{"service", "store"},
+                                     {"policy", use_ == Use::pool ? "pool" : "reruns=1"}},
+                           .flags = {},
+                           .numbers = {}});
+            pass(seconds(1));
+        } else if (random_.below(4) == 0) {
+            break_link(0);
+        }
+        for (std::uint64_t left = 5 + random_.below(20); left > 0; --left) {
+            const base::Duration time = milliseconds(random_.below(40'000));
+            after(time, [this] { send_some(); });
+            if (random_.below(4) == 0) {  // just then, messages are under way
+                after(time + milliseconds(random_.below(100)), [this] { strike(); });
+            }
+        }
+        for (std::uint64_t left = random_.below(4); left > 0; --left) {
+            after(milliseconds(random_.below(45'000)), [this] { strike(); });
+        }
+        while (pending_ > 0 && ledger_.wrong().empty()) {
+            pass(seconds(5));
+        }
+        if (ledger_.wrong().empty()) {
+            drain();
+        }
+        const std::string wrong =
+            checker_.violation().empty() ? ledger_.wrong() : checker_.violation();
+        return {wrong.empty()
+                    ? ""
+                    : std::string("durable messages to ") +
+                          use_names.at(static_cast<std::size_t>(use_)) + faults_ + ": " + wrong,
+                checker_.lines()};
+    }
+
+private:
+    enum class Use : std::uint8_t { service, named, reruns, pool, hairpin };
+    static constexpr std::array<const char*, 5> use_names{
+        "a service", "one machine", "two instances with reruns", "a pool", "a hairpin"};
+
+    struct Instance {
+        std::string service;
+        HostId host = 0;
+        Program* program = nullptr;
+    };
+
+    static Topology draw_chain(base::Random& random) {
+        Topology chain = Topology::of(2 + random.below(3));
+        const auto count = static_cast<MachineId>(chain.machines.size());
+        const MachineId links = count > 2 && random.below(3) == 0 ? count : count - 1;
+        for (MachineId one = 0; one < links; ++one) {
+            chain.links.emplace_back(Link{.a = one, .b = (one + 1) % count, .b_dials = false})
+                .latency = milliseconds(1 + random.below(40));
+        }
+        return chain;
+    }
+
+    Disk& disk() { return *world_.host(0).disk; }
+    HostId any_host() { return static_cast<HostId>(random_.below(world_.hosts())); }
+    std::uint32_t next_seed() { return static_cast<std::uint32_t>(random_.next()); }
+    void start(HostId host) { world_.start(host, ++incarnation_); }
+    void after(base::Duration time, std::function<void()> action) {
+        ++pending_;
+        world_.at(world_.now() + time, [this, action = std::move(action)] {
+            --pending_;
+            action();
+        });
+    }
+    void tell(const std::string& fault) {
+        world_.story(fault);
+        faults_ += ", " + fault;
+    }
+    base::Duration any_outage() {
+        const std::uint64_t kind = random_.below(400);
+        return milliseconds(100 + random_.below(kind == 0    ? 2 * 86'400'000
+                                                : kind < 50  ? 400'000
+                                                : kind < 200 ? 30'000
+                                                             : 3'000));
+    }
+
+    void pass(base::Duration time) {
+        world_.run_until(world_.now() + time);
+        const Host& edge = world_.host(0);
+        if (edge.router != nullptr &&
+            edge.router->outbox().totals()[Shelf::waiting].bytes > edge.options.outbox_size) {
+            ledger_.note("the outbox is over its size");
+        }
+    }
+
+    void begin_senders() {
+        Program::Events events;
+        events.has_unix_socket = true;
+        bystander_ = &programs_.emplace_back(world_, 0, next_seed(), events);
+        events.on_not_run = [this](std::uint64_t number) { ledger_.on_not_run(number); };
+        events.on_error = [this](const base::Error& error) {
+            ledger_.note("the sender hears of a stored message: " + error.detail);
+        };
+        sender_ = &programs_.emplace_back(world_, 0, next_seed(), std::move(events));
+    }
+
+    void begin_program(Instance& instance) {
+        Program::Events events;
+        events.has_unix_socket = true;
+        events.on_job = [this](const Program::Job& job) {
+            if (!job.is_answer) {
+                world_.story("message " + std::to_string(job.number) + " begins");
+                ledger_.on_begun(job, world_.now());
+            }
+            return base::Duration(milliseconds(random_.below(20)));
+        };
+        events.go_on = [this](const Program::Job& job, const std::function<void()>& finish) {
+            if (job.is_answer && job.error.code.empty()) {
+                ledger_.on_handled(job.number);
+            }
+            finish();
+        };
+        events.reply_to = [this](std::uint64_t number) {
+            const bool fails = ledger_.on_ended(number);
+            if (!fails && use_ != Use::hairpin) {
+                ledger_.on_handled(number);
+            }
+            return Program::Reply{.fails = fails};
+        };
+        instance.program =
+            &programs_.emplace_back(world_, instance.host, next_seed(), std::move(events));
+        instance.program->serve(instance.service, 1);
+    }
+
+    void send_some() {
+        const std::string machine = "@" + world_.host(instances_.front().host).name;
+        for (std::uint64_t left = 1 + random_.below(30); left > 0 && !sender_->has_ended();
+             --left) {
+            const std::uint64_t kind = has_failures_ ? random_.below(100) : 100;
+            const base::Duration expires = kind == 5 ? seconds(1 + random_.below(20)) : seconds(0);
+            const std::uint64_t number = ledger_.add(kind == 0  ? DurableLedger::always
+                                                     : kind < 3 ? static_cast<int>(kind)
+                                                                : 0,
+                                                     kind == 5);
+            sender_->send(
+                {.destination = use_ == Use::named ? "store" + machine : "store",
+                 .number = number,
+                 .reply_to = use_ == Use::hairpin ? "sink" : "",
+                 .padding = random_.below(padding_max_),
+                 .timeout = seconds(30),
+                 .durable = expires},
+                [this, number](const base::Error& error) { ledger_.on_sent(number, error); });
+        }
+    }
+
+    // --- Faults
+
+    // These uses give up on an instance that is away, or on the answer of a hairpin or a job.
+    void note_outage(base::Duration length) {
+        if (use_ >= Use::reruns) {
+            ledger_.allow_repetitions(world_.now() + length + seconds(10), use_ != Use::reruns);
+        }
+    }
+
+    void break_link(std::size_t link) {
+        const std::uint64_t how = random_.below(4);
+        const base::Duration length = any_outage();
+        tell(std::array{"reset", "stall", "cut", "cut"}.at(how) +
+             (" of link " + std::to_string(link)));
+        how == 0   ? world_.reset(link, random_.below(2) == 0)
+        : how == 1 ? world_.stall(link, true, random_.below(2) == 0)
+                   : world_.cut(link);
+        note_outage(length);
+        after(length, [this, link] { world_.mend(link); });
+    }
+
+    // A router and its program each remember the fates for the other.
+    void forget_at(HostId host, unsigned part) {
+        has_forgotten_[host] |= part;
+        if (has_forgotten_[host] == 3 &&
+            std::ranges::count(instances_, host, &Instance::host) > 0) {
+            ledger_.allow_repetitions(world_.now() + seconds(30), true);
+        }
+    }
+
+    void end_router(HostId host) {
+        const std::uint64_t how = random_.below(3);
+        const base::Duration length = any_outage() + (how == 0 ? seconds(5) : seconds(0));
+        tell(std::array{"restart", "kill", "power loss"}.at(how) +
+             (" of " + world_.host(host).name));
+        how == 0 ? world_.shut_down(host, seconds(2)) : world_.crash(host, how == 2);
+        const bool has_two = instances_.size() > 1 && instances_[0].host == instances_[1].host;
+        forget_at(host, how == 2 || (how == 1 && has_two) ? 3 : how == 1 ? 1 : 0);
+        note_outage(length);
+        for (Program& program : programs_) {
+            if (how == 2 && program.host() == host && !program.has_ended()) {
+                program.kill();
+            }
+        }
+        if (host == 0 && random_.below(3) == 0) {
+            disk().wall_offset_ms += random_.below(2'000'000'000) - 1'000'000'000;
+        }
+        after(length, [this, host, how] {
+            start(host);
+            for (Instance& instance : instances_) {
+                if (how == 2 && instance.host == host) {
+                    begin_program(instance);
+                }
+            }
+            if (how == 2 && host == 0) {
+                begin_senders();
+            }
+            is_busy_[host] = false;
+        });
+    }
+
+    void end_program(Instance& instance) {
+        const bool is_crash = random_.below(2) == 0;
+        tell((is_crash ? "crash of " : "deployment of ") + instance.service);
+        is_crash ? instance.program->kill() : instance.program->terminate();
+        forget_at(instance.host, 2);
+        if (is_crash) {
+            ledger_.allow_repetitions(world_.now(), true);
+        }
+        const base::Duration length = any_outage() + seconds(1);
+        if (instance.service == "sink") {
+            note_outage(length);
+        }
+        after(length, [this, &instance] {
+            begin_program(instance);
+            is_busy_[instance.host] = false;
+        });
+    }
+
+    void check_bystander() {
+        const std::uint32_t life = world_.host(0).life;
+        if (!is_busy_[0] && bystander_->is_connected()) {
+            bystander_->request({.destination = "echo@" + world_.host(0).name, .number = 1},
+                                [this, life, begin = world_.now()](const base::Error& /*error*/) {
+                                    if (world_.now() - begin > milliseconds(10) && !is_busy_[0] &&
+                                        world_.host(0).life == life) {
+                                        ledger_.note("a hanging disk delays another call");
+                                    }
+                                });
+        }
+    }
+
+    void damage_row() {
+        auto row = std::next(disk().rows.begin(),
+                             static_cast<std::ptrdiff_t>(random_.below(disk().rows.size())));
+        ledger_.damage(row->second);
+        if (row->first < router::outbox::queues_end) {  // nobody knows then what had left
+            ledger_.allow_repetitions(base::never, false);
+        }
+    }
+
+    void break_disk() {
+        const std::uint64_t how = random_.below(disk().rows.empty() ? 3 : 4);
+        const base::Duration length = milliseconds(1 + random_.below(20'000));
+        tell(
+            std::array{"a hanging disk", "a failing disk", "a full disk", "a damaged row"}.at(how));
+        if (how == 3) {
+            return damage_row();
+        }
+        (how == 0   ? disk().hangs_until
+         : how == 1 ? disk().fails_until
+                    : disk().full_until) = world_.now() + length;
+        if (how == 1 && use_ == Use::pool) {
+            note_outage(length);
+        }
+        after(length / 2, [this] { check_bystander(); });
+        after(length, [] {});
+    }
+
+    void strike() {
+        const std::uint64_t kind = random_.below(8);
+        if (kind < 4) {
+            return kind < 2 ? break_link(random_.below(world_.topology().links.size()))
+                            : break_disk();
+        }
+        Instance& instance = instances_[random_.below(instances_.size())];
+        const HostId host = kind == 4 ? any_host() : kind == 5 ? 0 : instance.host;
+        if (!is_busy_[host]) {
+            is_busy_[host] = true;
+            kind == 7 ? end_program(instance) : end_router(host);
+        }
+    }
+
+    void drain() {
+        const router::outbox::Outbox& outbox = world_.host(0).router->outbox();
+        const base::Instant until = world_.now() + (has_failures_ ? seconds(3'600) : seconds(200));
+        const auto is_drained = [&] {
+            return outbox.is_open() && outbox.totals()[Shelf::waiting].count == 0 &&
+                   outbox.is_flushed() && !sender_->has_unsettled();
+        };
+        for (pass(seconds(2)); !is_drained() && world_.now() < until && ledger_.wrong().empty();) {
+            pass(seconds(1));
+        }
+        if (!is_drained()) {
+            std::string why;
+            for (const auto& [id, queue] : outbox.queues()) {
+                why += ": " + queue.why(world_.now()).message;
+            }
+            ledger_.note("the queue doesn't drain" + why);
+        }
+        ledger_.check_end(disk());
+    }
+
+    base::Random random_;
+    World world_;
+    Checker checker_;
+    Use use_;
+    DurableLedger ledger_;
+    bool has_failures_;
+    std::uint64_t padding_max_;
+    std::vector<bool> is_busy_;            // with a fault
+    std::vector<unsigned> has_forgotten_;  // 1: its router was killed; 2: its program has ended
+    std::deque<Program> programs_;
+    std::vector<Instance> instances_;
+    Program* sender_ = nullptr;
+    Program* bystander_ = nullptr;
+    std::uint64_t incarnation_ = 1'000;
+    int pending_ = 0;
+    std::string faults_;
+};
+
+}  // namespace
+
+PipelineOutcome run_durable_messages(std::uint64_t seed, bool tells_story) {
+    return DurableMessages(seed, tells_story).run();
+}
+
+}  // namespace jetway::sim
