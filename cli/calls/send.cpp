@@ -200,7 +200,7 @@ void add_send(CLI::App& verb, Context& context) {
                   "exit once the router has the message, without its outcome");
     verb.add_flag("--durable", options->is_durable, "store it on this machine until it is handled")
         ->excludes("--no-wait");
-    add_duration(verb, "--expires", options->expires, "make it a dead letter if it has waited so long")
+    add_duration(verb, "--expires", options->expires, "never send it once it has waited so long")
         ->needs("--durable");
     verb.add_flag("--paced")->group("");  // it is always paced
     add_router_options(verb, options->router);

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "base/units.h"
+#include "base/utf8.h"
 #include "base/words.h"
 #include "envelope/address.h"
 #include "faces/console/commands.h"
@@ -34,23 +35,29 @@ public:
         }
         count_ += number_at(*answer, "count");
         skipped_ += number_at(*answer, "skipped");
-        print_messages(host, list_at(*answer, "messages"));
+        print_messages(host, list_at(*answer, "messages"), text_at(*answer, "next").empty());
         args_["from"] = text_at(*answer, "next");
         text_at(*answer, "next").empty() ? conclude(host) : start(host);
     }
 
 private:
-    void print_messages(Host& host, const Json& messages) const {
-        if (!json_ && !messages.empty()) {
-            host.print(letters_text(messages, host.colour()));
-        }
-        for (Json one : json_ ? messages : Json::array()) {
+    void print_messages(Host& host, const Json& messages, bool is_last) {
+        constexpr std::size_t table_rows = 1'000;
+        for (Json one : messages) {
+            if (!json_) {
+                one["data"] = base::utf8_prefix(text_at(one, "data"), 100);
+                table_.push_back(std::move(one));
+                continue;
+            }
             for (const char* key : {"headers", "data"}) {
                 if (const base::Result<Json> value = envelope::parse_json(text_at(one, key))) {
                     one[key] = *value;
                 }
             }
             host.print(json_line(one) + "\n");
+        }
+        if (table_.size() >= (is_last ? 1 : table_rows)) {
+            host.print(letters_text(std::exchange(table_, Json::array()), host.colour()));
         }
     }
 
@@ -65,21 +72,28 @@ private:
         } else if (count_ == 0 && !json_) {
             host.print(is_for_dead ? "no dead letters\n" : "no waiting messages\n");
         }
-        if (skipped_ > 0 || count_ < ids_) {
-            host.complain(
-                "outbox of " + host.machine(),
-                skipped_ > 0
-                    ? base::Error{"damaged", "the data of " +
-                                                 format_plural(skipped_, "dead letter") +
-                                                 " is lost, so only `drop --dead` is left"}
-                    : base::Error{"no-instance", "not all of these IDs are in `jetway outbox list" +
-                                                     std::string(is_for_dead ? " --dead`" : "`")});
-            return host.finish("no-instance");
+        const std::string about = "outbox of " + host.machine();
+        if (skipped_ > 0 && action == "drop") {
+            return host.fail(about,
+                             {"failed", "it can't call back " + format_plural(skipped_, "message") +
+                                            " that the receiver may have already"});
+        }
+        if (skipped_ > 0) {
+            return host.fail(about,
+                             {"failed", "the data of " + format_plural(skipped_, "dead letter") +
+                                            " is lost, so only `drop --dead` is left"});
+        }
+        if (count_ < ids_) {
+            return host.fail(
+                about,
+                {"failed", "`jetway outbox list" + std::string(is_for_dead ? " --dead" : "") +
+                               "` lacks " + format_count(ids_ - count_) + " of these IDs"});
         }
         host.finish();
     }
 
     Json args_;
+    Json table_ = Json::array();  // its rows that aren't printed yet
     std::size_t ids_;
     bool json_;
     std::uint64_t count_ = 0;

@@ -62,7 +62,8 @@ std::string letters_text(const Json& messages, bool colour) {
         table.add({text_at(one, "destination"),
                    std::to_string(number_at(one, "id")),
                    format_age(number_at(one, "ageMs")),
-                   shortened_line(text_at(one, "data"), 40),
+                   flag_at(one, "omitted") ? "(too large to show)"
+                                           : shortened_line(text_at(one, "data"), 40),
                    {error.empty() ? ""
                                   : text_at(error, "code") + ": " +
                                         shortened_line(text_at(error, "message"), 120),

@@ -82,6 +82,8 @@ nlohmann::ordered_json letter_json(const Errand::Listed& listed, outbox::Millis 
         row["error"] = {{"code", base::as_utf8(letter.error->code)},
                         {"message", base::as_utf8(letter.error->message)},
                         {"at", base::as_utf8(letter.error->at)}};
+    } else if (letter.expires_at != 0 && clock >= letter.expires_at) {
+        row["error"] = {{"code", "expired"}, {"message", "it will not be sent"}, {"at", ""}};
     }
     if (envelope::EnvelopeView view; envelope::read_envelope(letter.envelope, view) == nullptr) {
         row["callId"] = envelope::call_id(letter.envelope, view);
@@ -89,6 +91,8 @@ nlohmann::ordered_json letter_json(const Errand::Listed& listed, outbox::Millis 
         for (const auto& [key, raw] : {std::pair("headers", view.headers), {"data", view.data}}) {
             if (const auto text = envelope::json_text(raw); text && text->size() <= bytes_max) {
                 row[key] = base::as_utf8(*text);
+            } else if (!raw.empty()) {
+                row["omitted"] = true;
             }
         }
     }

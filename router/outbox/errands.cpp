@@ -110,8 +110,10 @@ void Errands::apply(const Errand& errand, Queue& queue, Row row, base::Instant n
         !(errand.serials.empty() || errand.serials.contains(serial_of(key)))) {
         return;
     }
-    if (envelope::EnvelopeView view; errand.action == Action::retry &&
-                                     envelope::read_envelope(letter.envelope, view) != nullptr) {
+    if (envelope::EnvelopeView view;
+        errand.action == Action::retry
+            ? envelope::read_envelope(letter.envelope, view) != nullptr
+            : errand.action == Action::drop && queue.is_under_way(serial_of(key))) {
         ++done_->skipped;
         return;
     }

@@ -101,6 +101,11 @@ void Intake::take(const Transit& message, base::Instant now) {
                       {"too-large", "a durable message must be 512 bytes below limits.max_frame"},
                       now);
     }
+    if (const std::string_view machine = envelope::split_address(view.destination).machine;
+        !machine.empty() &&
+        forwarding.availability.machines().state_of(machine) == Reachability::State::revoked) {
+        return refuse(report_to, {"forbidden", "its machine is revoked"}, now);
+    }
     if (unwritten_bytes() > 4 * limits.queue) {
         return refuse(report_to, {"overloaded", "too many durable messages wait for the disk"},
                       now);

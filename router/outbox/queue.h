@@ -67,6 +67,10 @@ public:
     const std::string& destination() const { return record_.destination; }
     const Stocks& stocks() const { return record_.stocks; }
     std::size_t under_way() const { return window_.under_way(); }
+    bool is_under_way(Serial serial) {
+        const Message* message = window_.find(serial);
+        return message != nullptr && message->state == Message::State::under_way;
+    }
     Why why(base::Instant now) const;
     bool has_ended() const { return record_.stocks.count() == 0 && round_ == Round::none; }
     // True if the disk has fewer messages than it should.

@@ -22,9 +22,9 @@ public:
 
     explicit OutboxPages(const std::string& path)
         : file_(::open(path.c_str(), O_RDONLY | O_CLOEXEC)),
-          log_(::open((path + "-wal").c_str(), O_RDONLY | O_CLOEXEC)),
-          count_(static_cast<std::uint32_t>(std::max<off_t>(0, ::lseek(file_.get(), 0, SEEK_END)) /
-                                            page_size)) {
+          log_(::open((path + "-wal").c_str(), O_RDONLY | O_CLOEXEC)) {
+        const off_t size = is_open() ? ::lseek(file_.get(), 0, SEEK_END) : 0;
+        count_ = static_cast<std::uint32_t>(std::max<off_t>(0, size) / page_size);
         read_log();
         read_free_list();
     }
@@ -157,7 +157,7 @@ private:
 
     io::Descriptor file_;
     io::Descriptor log_;
-    std::uint32_t count_;
+    std::uint32_t count_ = 0;
     std::map<std::uint32_t, off_t> logged_;  // where the log has a newer page
     std::set<std::uint32_t> free_;
 };
@@ -178,6 +178,7 @@ base::Result<void> copy_outbox_rows(const std::string& from, const std::string& 
             if (base::Result<void> done = (*file)->commit({}, std::exchange(rows, {})); !done) {
                 return done;
             }
+            (*file)->shorten_log();
         }
     }
     rows.push_back({router::outbox::salvage_key, {note.begin(), note.end()}});

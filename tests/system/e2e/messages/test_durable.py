@@ -212,6 +212,19 @@ class DeadLetters(Sites):
         self.assertEqual(store.data, [0, 1, 2, 3, 4, 1])
         self.assertEqual((store.runs[-1].call_id, store.runs[-1].duplicate), (first["callId"], True))
 
+    def test_drop_takes_only_what_has_not_left(self):
+        has_begun, goes_on = threading.Event(), threading.Event()
+        self.client("edge").send_many("store", ["dropped", "kept"], durable=True)
+        self.succeeds(self.at("edge", "outbox", "drop", "store", self.queue()["first"]))
+        store = Store()
+        self.store(handler=lambda message: (has_begun.set(), goes_on.wait(TIMEOUT), store(message)))
+        self.assertTrue(has_begun.wait(TIMEOUT))
+        done = self.at("edge", "outbox", "drop", "store")
+        self.assertEqual((done.returncode, done.stdout), (1, "dropped 0 waiting messages\n"))
+        goes_on.set()
+        self.drains()
+        self.assertEqual(store.data, ["kept"])
+
     def test_a_failure_is_tried_again(self):
         store = self.store()
         store.fails = {0: RuntimeError("the database is down")}
@@ -317,6 +330,7 @@ class Composition(Sites):
         self.succeeds(self.at("hub", "revoke", "edge", "--file", self.file("hub")))
         self.drains("hub", code=1)
         self.assertEqual([(one["data"], one["error"]["code"]) for one in self.dead("hub")], [("open", "forbidden")])
+        self.assertIn("its machine is revoked", self.at("hub", "send", "valve@edge", "open", "--durable").stderr)
 
     def test_a_confined_agent_delivers_its_outbox_before_it_leaves(self):
         store = self.store()
