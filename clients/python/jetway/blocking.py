@@ -242,7 +242,9 @@ class Client:
         timeout = FOREVER if wait_for_router and not self._client.closed else self._client.timeout
         subscription = Subscription(state, self._call, timeout)
         if callback is not None:
-            def start(function: Callable[[Message], Any] = callback) -> None:
+            function = callback  # the type checker knows that this one isn't None
+
+            def start() -> None:
                 engine = self._client.engine()
                 engine.owner = self
                 pubsub.start_delivery(engine, state, function)

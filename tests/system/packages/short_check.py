@@ -17,6 +17,9 @@ class ShortCheck(unittest.TestCase):
         system.run("dpkg", "--install", *system.copy(package))
         self.assertIn("The router runs", system.shell("jetway init --address 127.0.0.1:9001"))
 
+        system.shell("jetway send render early --durable && systemctl restart jetway")
+        self.assertRegex(system.shell("jetway outbox"), r"render +1 ")
+
         # This root has no libraries.
         system.shell("mkdir /bare; cd /bare; mkdir tmp dev proc; mount -R /dev dev; mount -R /proc proc")
         shutil.copy(static_file.release_file(), system.root / "bare/jetway")
@@ -28,5 +31,8 @@ class ShortCheck(unittest.TestCase):
             until(lambda: system.succeeds("jetway services | grep '^render .* up '"), 60, "the worker", every=0.2)
             system.shell(command)
             self.assertEqual(system.shell("jetway request render frame --timeout 60s"), "frame")
+        system.shell("jetway outbox wait --for 60s")
+        token = system.shell("jetway invite 'shop-*' --ephemeral").split()[-1]
+        system.shell(f"JETWAY_JOIN_TOKEN={token} {BARE} agent -- /jetway send render late --durable")
         system.run("dpkg", "--purge", "jetway")
         self.assertFalse(system.succeeds("systemctl is-active jetway"))

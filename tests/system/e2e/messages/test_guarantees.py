@@ -140,6 +140,18 @@ class DetourMesh(TestCase):
 
 
 class Stalls(DetourMesh):
+    @shows(LOST, "durable message")
+    @shows(ORDER, "durable message")
+    def test_durable_messages_outlast_their_senders_router_and_a_stall(self):
+        runs = self.serve("store")
+        self.pause(self.usual)
+        self.caller.send_many("store", range(100), durable=True)
+        self.far.kill()
+        self.far = self.world.router(self.file, "far").ready()
+        self.resume(self.usual)
+        self.await_count(runs, 100)
+        self.assertEqual((data_of(runs), self.errors), (list(range(100)), []))
+
     @shows(ORDER, *PLAIN_CALLS)
     def test_a_stall_repeats_and_reorders_no_call(self):
         calls = {"message": lambda data: self.caller.send("message", data),
