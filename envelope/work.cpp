@@ -43,6 +43,16 @@ bool read_entry(Cursor& cursor, WorkReport::Service& service) {
     });
 }
 
+bool read_entry(Cursor& cursor, BacklogReport::Times& times) {
+    return read_keys(cursor, [&](std::string_view key) {
+        return key == "name"        ? read_short_text(cursor, times.name)
+               : key == "count"     ? cursor.read_unsigned(times.count)
+               : key == "queueUs"   ? cursor.read_unsigned(times.queue_microseconds)
+               : key == "handlerUs" ? cursor.read_unsigned(times.handler_microseconds)
+                                    : cursor.skip();
+    });
+}
+
 bool read_entry(Cursor& cursor, WorkReport::Job& job) {
     base::ByteView id = EnvelopeView::no_id();
     const bool is_read = read_keys(cursor, [&](std::string_view key) {
@@ -91,6 +101,7 @@ std::optional<BacklogReport> read_backlog(base::ByteView body) {
     Cursor cursor(body);
     const bool is_read = read_keys(cursor, [&](std::string_view key) {
         return key == "services" ? read_entries(cursor, report.services)
+               : key == "times"  ? read_entries(cursor, report.times)
                : key == "deep"   ? cursor.read_boolean(report.is_deep)
                                  : cursor.skip();
     });

@@ -43,8 +43,17 @@ std::optional<WorkReport> read_work(base::ByteView body);
 
 // The envelopes that a client has received and not finished.
 struct BacklogReport {
+    // Sums over the handlers that have ended since the last report.
+    struct Times {
+        std::string name;
+        std::uint64_t count = 0;
+        std::uint64_t queue_microseconds = 0;
+        std::uint64_t handler_microseconds = 0;
+    };
+
     std::vector<WorkReport::Service> services;
     bool is_deep = false;  // it asks for three times limits.backlog
+    std::vector<Times> times{};
 };
 std::optional<BacklogReport> read_backlog(base::ByteView body);
 

@@ -336,10 +336,19 @@ void LocalClients::on_backlog(Connection& connection, base::ByteView body) {
         ++connection.terminal.counters().skipped;
         return;
     }
-    std::erase_if(report->services, [&](const auto& one) {
+    const auto is_not_its_own = [&](const auto& one) {
         return !connection.forwarding.backlog.names.contains(one.name) &&
                is_foreign(connection, one.name);
-    });
+    };
+    std::erase_if(report->services, is_not_its_own);
+    std::erase_if(report->times, is_not_its_own);
+    for (const envelope::BacklogReport::Times& times : report->times) {
+        if (const auto meter = of_.calls.meters().find(of_.forwarding.table(), times.name)) {
+            meter->figures.add(Figure::timed, times.count, of_.now);
+            meter->figures.add(Figure::queue_microseconds, times.queue_microseconds, of_.now);
+            meter->figures.add(Figure::handler_microseconds, times.handler_microseconds, of_.now);
+        }
+    }
     of_.forwarding.backlogs.on_report(connection, *report, of_.now);
 }
 

@@ -626,6 +626,10 @@ void Router::record(const Cause& cause) {
             !availability_.machines().has_said_farewell(machine)) {
             say(Level::info, "agent left", {{"peer", machine}, {"why", view->catalog->farewell}});
         }
+        if (!view || view->selected == nullptr) {
+            availability_.machines().on_roles_known(machine,
+                                                    records_.roles().directory().roles_of(machine));
+        }
         availability_.on_machine_changed(
             machine, view,
             [&] {

@@ -7,6 +7,7 @@
 
 #include "base/report.h"
 #include "faces/console/causes.h"
+#include "faces/console/doctor_accounts.h"
 #include "faces/console/doctor_events.h"
 #include "faces/console/doctor_fleet.h"
 #include "faces/console/doctor_mesh.h"
@@ -53,6 +54,7 @@ public:
             kernel_limits(router);
             services(router);
             slow(router);
+            find_in_accounts(router, found_);
             find_in_events(router, normal_, found_);
             find_jobs_of_departed(router, found_);
             find_topic_troubles(router, found_);
@@ -108,6 +110,7 @@ private:
                     ? "can't be reached: no way leads there, or its router does not answer"
                     : cut_off_text(router.cut_off),
                 "jetway explain router@" + router.machine);
+            running_.add_fate(router, found_.back());
         }
     }
 
@@ -152,6 +155,13 @@ private:
             const std::string state = text_at(row, "state");
             if (is_ephemeral(row) ||
                 (is_missing_member(peer) && (state != "down" || flag_at(row, "discovered")))) {
+                continue;
+            }
+            if (const RouterAnswers* there = find(routers_, peer);
+                there != nullptr && !there->reachable && !is_missing_member(peer)) {
+                if (state == "down" && !seen_.contains(std::minmax(router.machine, peer))) {
+                    links_to_unreachable(*there);
+                }
                 continue;
             }
             if (state == "suspended") {
@@ -201,6 +211,36 @@ private:
             } else {
                 link_down(router.machine, peer, row);
             }
+        }
+    }
+
+    // All its links have one cause, so they share a finding. A router that dials knows most.
+    void links_to_unreachable(const RouterAnswers& gone) {
+        std::vector<std::pair<std::string, const Json*>> links;
+        for (const RouterAnswers& router : routers_) {
+            for (const Json& row : list_at(router.neighbours, "neighbours")) {
+                if (text_at(row, "machineId") == gone.machine && text_at(row, "state") == "down" &&
+                    seen_.insert(std::minmax(router.machine, gone.machine)).second) {
+                    links.emplace_back(router.machine, &row);
+                }
+            }
+        }
+        std::ranges::stable_partition(
+            links, [](const auto& one) { return !text_at(*one.second, "address").empty(); });
+        link_down(links.front().first, gone.machine, *links.front().second);
+        std::vector<std::string> others;
+        for (const auto& [machine, row] : std::span(links).subspan(1)) {
+            others.push_back(machine);
+        }
+        std::string& what = found_.back().what;
+        if (what.ends_with('?')) {
+            what.insert(
+                what.rfind(": is its router"),
+                others.empty() ? "" : ", and its links to " + some_names(others) + " are down");
+        }
+        const std::size_t end = what.size();
+        if (running_.add_fate(gone, found_.back()) && what[end - 1] == '?') {
+            what.erase(end, 1);
         }
     }
 
@@ -398,8 +438,11 @@ private:
 
     void refusals(const RouterAnswers& router) {
         for (const Json& row : list_at(router.refusals, "refusals")) {
-            if (number_at(row, "lastMs") > recent_ms || is_refusal_of_departure(row) ||
-                NormalTrouble::is_lost_question(router, row)) {
+            // A map cancels its spare calls, or leaves them behind.
+            const bool is_withdrawn =
+                text_at(row, "code") == "timeout" && cause_at(row).code == base::cause::caller_gone;
+            if (number_at(row, "lastMs") > recent_ms || is_withdrawn ||
+                is_refusal_of_departure(row) || NormalTrouble::is_lost_question(row)) {
                 continue;
             }
             const std::string code = text_at(row, "code");
@@ -433,8 +476,7 @@ private:
                 what += "; if that should be allowed, change the rule in the deployment file";
                 what += is_shared ? " or in mesh.yml" : "";
             }
-            // The caller of a streamed call may end before the handler's closing answer, and a
-            // map cancels its spare calls or leaves them behind.
+            // A caller may end before its answer comes.
             const bool is_harmless =
                 cause == base::cause::caller_gone || is_early_call(router, row);
             add((by_rule && !is_question) || code == "overloaded" ? Severity::error
@@ -594,6 +636,7 @@ private:
 
     const std::vector<RouterAnswers>& routers_;
     NormalTrouble normal_{routers_};
+    RunningServices running_{routers_};
     std::vector<Finding> found_;
     std::set<std::pair<std::string, std::string>> seen_;  // links, by their ends
     std::set<std::string> warnings_;                      // of `status`

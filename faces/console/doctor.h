@@ -26,6 +26,7 @@ struct RouterAnswers {
     envelope::Json config{};  // only of the router that `doctor` is connected to
     // In a mesh that keeps a roster: its row in `missing` of the graph, or else that in `machines`.
     envelope::Json member{};
+    envelope::Json listing{};  // that row, in any mesh
     std::string pattern{};  // of its name, if it is ephemeral
     envelope::Json roles = envelope::Json::array();
     // Both are about the whole mesh, and only of the router that `doctor` is connected to.
@@ -50,6 +51,7 @@ struct Finding {
     // An access rule has refused it.
     bool is_denied_call = false;
     std::string cause{};  // the `causeCode` of the event that it is about
+    std::string worker{};  // `SERVICE TERMINAL`, if it is about a worker of a pool
 };
 
 // Older refusals and events are not reported.
@@ -59,7 +61,8 @@ inline constexpr std::uint64_t recent_ms = 300'000;
 std::vector<Finding> examine(const std::vector<RouterAnswers>& routers);
 
 // The same finding of several machines is one entry.
-std::string findings_text(const std::vector<Finding>& findings, std::size_t machines, bool colour);
+std::string findings_text(const std::vector<Finding>& findings, std::size_t machines, bool colour,
+                          std::size_t unreachable = 0);
 envelope::Json findings_json(const std::vector<Finding>& findings,
                              const std::vector<RouterAnswers>& routers);
 

@@ -198,6 +198,7 @@ private:
             router.pattern = text_at(row, "pattern");
             router.roles = list_at(row, "roles");
             router.member = flag_at(graph, "keepsMembers") ? row : Json();
+            router.listing = row;
             const bool is_home = machine == text_at(graph, "machineId");
             for (std::size_t i = 0; router.reachable && i < pools_question; ++i) {
                 if (is_home || is_worth_asking(questions[i].second, row, only_.empty())) {
@@ -207,7 +208,12 @@ private:
             routers_.push_back(std::move(router));
         }
         for (const Json& row : list_at(graph, "missing")) {
-            add_unreachable(text_at(row, "machineId"), &RouterAnswers::member, row);
+            add_unreachable(text_at(row, "machineId"), &RouterAnswers::listing, row);
+            add_unreachable(text_at(row, "machineId"), &RouterAnswers::roles,
+                            list_at(row, "roles"));
+            if (flag_at(graph, "keepsMembers")) {
+                add_unreachable(text_at(row, "machineId"), &RouterAnswers::member, row);
+            }
         }
         for (const Json& row : list_at(graph, "cutOff")) {
             for (const Json& name : list_at(row, "machines")) {
@@ -290,9 +296,11 @@ private:
             return ask_more(host);
         }
         const std::vector<Finding> findings = examine_staying(host.machine());
+        const auto unreachable = static_cast<std::size_t>(
+            std::ranges::count(routers_, false, &RouterAnswers::reachable));
         host.print(json_ ? json_line(findings_json(findings, routers_)) + "\n"
-                         : fleet_text(routers_) +
-                               findings_text(findings, routers_.size(), host.colour()));
+                         : fleet_text(routers_) + findings_text(findings, routers_.size(),
+                                                                host.colour(), unreachable));
         const bool wrong = std::any_of(findings.begin(), findings.end(), [](const auto& finding) {
             return finding.severity != Finding::Severity::note;
         });
@@ -311,7 +319,8 @@ private:
 
 }  // namespace
 
-std::string findings_text(const std::vector<Finding>& findings, std::size_t machines, bool colour) {
+std::string findings_text(const std::vector<Finding>& findings, std::size_t machines, bool colour,
+                          std::size_t unreachable) {
     const std::vector<FindingGroup> groups = grouped(findings);
     std::string text;
     for (const FindingGroup& group : groups) {
@@ -327,7 +336,9 @@ std::string findings_text(const std::vector<Finding>& findings, std::size_t mach
     return text +
            (groups.empty() ? paint("nothing is wrong", Tone::good, colour)
                            : format_plural(groups.size(), "finding")) +
-           ", " + format_plural(machines, "machine") + " asked\n";
+           ", " + format_plural(machines, "machine") + " asked" +
+           (unreachable > 0 ? ", " + format_count(machines - unreachable) + " answered" : "") +
+           "\n";
 }
 
 Json findings_json(const std::vector<Finding>& findings,
@@ -337,10 +348,13 @@ Json findings_json(const std::vector<Finding>& findings,
         rows.push_back({{"severity", severity_name(finding.severity)},
                         {"machineId", finding.machine},
                         {"what", finding.what},
-                        {"look", finding.look}});
+                        {"look", finding.look},
+                        {"kind", finding.kind.empty() ? finding.what : finding.kind}});
         if (!finding.pattern.empty()) {
             rows.back()["pattern"] = finding.pattern;
-            rows.back()["kind"] = finding.kind.empty() ? finding.what : finding.kind;
+        }
+        if (!finding.worker.empty()) {
+            rows.back()["worker"] = finding.worker;
         }
     }
     Json machines = Json::array();

@@ -103,7 +103,8 @@ bool is_cut_off_by_shutdown(const RouterAnswers& router, const Json& event) {
 // Warnings that the other checks don't report.
 void find_other_warnings(const RouterAnswers& router, const NormalTrouble& normal,
                          std::vector<Finding>& found) {
-    static const std::set<std::string> told_otherwise = {base::event::link_down,
+    static const std::set<std::string> told_otherwise = {"refused",
+                                                         base::event::link_down,
                                                          base::event::held,
                                                          base::event::service_doesnt_answer,
                                                          base::event::instance_out,

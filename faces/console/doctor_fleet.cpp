@@ -155,6 +155,7 @@ void find_pool_troubles(const std::vector<RouterAnswers>& routers, std::vector<F
         for (const PoolTroubles::Trouble& one : troubles.of(router.machine, router.pools)) {
             found.push_back({one.is_serious ? Finding::Severity::warning : Finding::Severity::note,
                              router.machine, one.what, "jetway pools"});
+            found.back().worker = one.worker;
         }
     }
 }

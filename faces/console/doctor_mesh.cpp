@@ -19,9 +19,13 @@ namespace {
 
 using NameSet = std::set<std::string>;
 
+const envelope::Json& listed_services(const RouterAnswers& router) {
+    return list_at(router.member.is_null() ? router.listing : router.member, "services");
+}
+
 NameSet services_of_member(const RouterAnswers& router) {
     NameSet names;
-    for (const envelope::Json& service : list_at(router.member, "services")) {
+    for (const envelope::Json& service : listed_services(router)) {
         if (service.is_string()) {
             names.insert(service.get<std::string>());
         } else if (text_at(service, "health") != "detached") {
@@ -190,36 +194,53 @@ bool NormalTrouble::is_dial_of_stopping_router(const envelope::Json& event) cons
            uptime->second < number_at(event, "ageMs") + skew_ms;
 }
 
-bool NormalTrouble::is_lost_question(const RouterAnswers& at, const envelope::Json& refusal) {
+bool NormalTrouble::is_lost_question(const envelope::Json& refusal) {
     const std::string code = text_at(refusal, "code");
-    return !at.member.is_null() && (code == "no-route" || code == "link-lost") &&
+    return (code == "no-route" || code == "link-lost" || code == "hop-limit") &&
            (text_at(refusal, "destination").starts_with("router@") ||
             text_at(refusal, "source").starts_with("router@"));
 }
 
+RunningServices::RunningServices(const std::vector<RouterAnswers>& routers) {
+    for (const RouterAnswers& router : routers) {
+        for (const envelope::Json& service : listed_services(router)) {
+            const std::string health = text_at(service, "health");
+            if (router.reachable && health != "detached" && health != "draining" &&
+                health != "unhealthy") {
+                names_.insert(service.is_string() ? service.get<std::string>()
+                                                  : text_at(service, "name"));
+            }
+        }
+    }
+}
+
+bool RunningServices::add_fate(const RouterAnswers& gone, Finding& finding) const {
+    NameSet lost;
+    NameSet elsewhere;
+    for (const std::string& service : services_of_member(gone)) {
+        (names_.contains(service) ? elsewhere : lost).insert(service);
+    }
+    if (!lost.empty()) {
+        finding.severity = Finding::Severity::error;
+        finding.what += ". These services went with it: " + some_names(lost);
+    }
+    if (!elsewhere.empty()) {
+        finding.what += ". These services still run elsewhere: " + some_names(elsewhere);
+    }
+    return !lost.empty() || !elsewhere.empty();
+}
+
 void find_missing_members(const std::vector<RouterAnswers>& routers, std::vector<Finding>& found) {
-    NameSet running;
+    const RunningServices running(routers);
     NameSet issuers;
     for (const RouterAnswers& router : routers) {
         if (router.reachable) {
-            for (const envelope::Json& service : list_at(router.member, "services")) {
-                const std::string health = text_at(service, "health");
-                if (health != "detached" && health != "draining" && health != "unhealthy") {
-                    running.insert(service.is_string() ? service.get<std::string>()
-                                                       : text_at(service, "name"));
-                }
-            }
             issuers.insert(text_at(object_at(router.status, "certificate"), "issuer"));
         }
     }
     for (const RouterAnswers& router : routers) {
         if (router.reachable || router.member.is_null()) {
             continue;
-        }
-        NameSet lost;
-        NameSet elsewhere;
-        for (const std::string& service : services_of_member(router)) {
-            (running.contains(service) ? elsewhere : lost).insert(service);
         }
         Finding finding{Finding::Severity::note, router.machine,
                         router.member.contains("missingMs")
@@ -231,14 +252,9 @@ void find_missing_members(const std::vector<RouterAnswers>& routers, std::vector
             finding.severity = Finding::Severity::warning;
             finding.what += ". It is the issuer, " + issuer_absence_text(routers);
         }
-        if (!lost.empty()) {
-            finding.severity = Finding::Severity::error;
-            finding.what += ". These services went with it: " + some_names(lost);
+        if (!running.add_fate(router, finding)) {
+            finding.what += ". It had no services";
         }
-        if (!elsewhere.empty()) {
-            finding.what += ". These services still run elsewhere: " + some_names(elsewhere);
-        }
-        finding.what += lost.empty() && elsewhere.empty() ? ". It had no services" : "";
         found.push_back(std::move(finding));
     }
 }

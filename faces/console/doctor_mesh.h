@@ -19,8 +19,8 @@ public:
     bool is_misdial(const RouterAnswers& at, const envelope::Json& event) const;
     // A dial has met a router that was stopping: that router has started again since then.
     bool is_dial_of_stopping_router(const envelope::Json& event) const;
-    // A question to a router, such as one of `doctor` itself, has met a member that was going off.
-    static bool is_lost_question(const RouterAnswers& at, const envelope::Json& refusal);
+    // A question to a router, such as one of `doctor` itself, has met a machine that was going off.
+    static bool is_lost_question(const envelope::Json& refusal);
 
 private:
     std::string misdialled_by(const envelope::Json& event) const;
@@ -28,6 +28,17 @@ private:
     std::set<std::string> members_;
     std::set<std::string> misdialled_;
     std::map<std::string, std::uint64_t> uptime_ms_;  // of the routers that have answered
+};
+
+// The services that have an instance on a machine that can be reached.
+class RunningServices {
+public:
+    explicit RunningServices(const std::vector<RouterAnswers>& routers);
+    // Makes the finding say what has become of the machine's services. Returns false if it had none.
+    bool add_fate(const RouterAnswers& gone, Finding& finding) const;
+
+private:
+    std::set<std::string> names_;
 };
 
 // A member that is off is an error only if a service went with it.

@@ -19,9 +19,16 @@ constexpr std::size_t ledgers_at_once = 16;  // requests without an answer
 
 class LedgerCommand final : public Command {
 public:
-    explicit LedgerCommand(bool json) : json_(json) {}
+    LedgerCommand(std::string only, bool json) : only_(std::move(only)), json_(json) {}
 
-    void start(Host& host) override { host.ask({.name = "graph", .machine = host.machine()}); }
+    void start(Host& host) override {
+        if (only_.empty()) {
+            host.ask({.name = "graph", .machine = host.machine()});
+        } else {
+            machines_.push_back(only_);
+            ask_more(host);
+        }
+    }
 
     void on_answer(Host& host, std::uint64_t id, const base::Result<Json>& answer) override {
         const auto asked = asked_.find(id);
@@ -56,6 +63,10 @@ private:
                                     " can't be reached: its numbers are missing");
             }
         }
+        for (const Json& machine : list_at(graph, "missing")) {
+            host.print_progress("machine " + text_at(machine, "machineId") +
+                                " is offline: its numbers are missing");
+        }
     }
 
     // The second round begins when the first is complete.
@@ -81,6 +92,7 @@ private:
         host.finish(!result.faults.empty() ? "faults" : complete_ ? "" : "incomplete");
     }
 
+    std::string only_;  // this machine; empty: all
     bool json_;
     bool complete_ = true;  // every machine has answered
     std::vector<std::string> machines_;
@@ -100,13 +112,8 @@ std::string ledger_text(const Reconciled& result, bool colour) {
                    row.known ? format_count(row.on_its_way) : "",
                    row.queued_bytes > 0 ? format_bytes(row.queued_bytes) : ""});
     }
-    Table services({"SERVICE",
-                    "MACHINE",
-                    {"DELIVERED", true},
-                    {"SENT", true},
-                    "REFUSED",
-                    "QUEUED",
-                    "HANDLERS"});
+    Table services(
+        {"SERVICE", "MACHINE", {"DELIVERED", true}, {"SENT", true}, "REFUSED", "QUEUED", "CALLS"});
     for (const ServiceRow& row : result.services) {
         services.add({row.service, row.machine, format_count(row.delivered), format_count(row.sent),
                       row.refused, row.queued_bytes > 0 ? format_bytes(row.queued_bytes) : "",
@@ -123,7 +130,7 @@ std::string ledger_text(const Reconciled& result, bool colour) {
 }
 
 Made make_ledger(const Words& words) {
-    return CommandPtr(std::make_unique<LedgerCommand>(words.has("--json")));
+    return CommandPtr(std::make_unique<LedgerCommand>(words.value("--at"), words.has("--json")));
 }
 
 }  // namespace jetway::console

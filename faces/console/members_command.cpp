@@ -86,7 +86,10 @@ private:
             }
         }
         for (const envelope::Json& row : list_at(graph, "missing")) {
-            members_[text_at(row, "machineId")].is_issued = true;
+            Member& member = members_[text_at(row, "machineId")];
+            member.is_issued = flag_at(graph, "keepsMembers");
+            member.roles = list_at(row, "roles");
+            member.roles_text = joined_at(row, "roles");
         }
         for (const envelope::Json& row : list_at(graph, "cutOff")) {
             for (const envelope::Json& name : list_at(row, "machines")) {

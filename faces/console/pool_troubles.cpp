@@ -1,6 +1,7 @@
 #include "faces/console/pool_troubles.h"
 
 #include <algorithm>
+#include <cmath>
 #include <nlohmann/json.hpp>
 
 #include "faces/console/fields.h"
@@ -9,8 +10,18 @@
 
 namespace jetway::console {
 
+std::string program_text(const envelope::Json& worker) {
+    const std::string program = text_at(worker, "program");
+    const std::uint64_t pid = number_at(worker, "pid");
+    return pid == 0 ? program
+                    : program + (program.empty() ? "pid " : ", pid ") + std::to_string(pid);
+}
+
 void PoolTroubles::add(const envelope::Json& answer) {
     for (const envelope::Json& worker : list_at(answer, "workers")) {
+        Jobs& jobs = jobs_[text_at(worker, "service")];
+        jobs.finished += number_at(worker, "finished");
+        jobs.failed += number_at(worker, "failed");
         if (number_at(worker, "finished") > 0 && number_at(worker, "failuresInRow") == 0) {
             std::uint64_t& age =
                 last_success_ms_.try_emplace(text_at(worker, "service"), UINT64_MAX).first->second;
@@ -25,12 +36,27 @@ bool PoolTroubles::is_broken(const envelope::Json& worker) const {
            success->second < number_at(worker, "failingMs");
 }
 
+// Bad inputs also bring errors with the service's own codes, but hardly so many in a row at one worker.
+bool PoolTroubles::rejects_all(const envelope::Json& worker) const {
+    constexpr std::uint64_t in_row_min = 5;
+    constexpr double chance_max = 1e-5;
+    const std::uint64_t in_row = number_at(worker, "ownErrorsInRow");
+    const Jobs& all = jobs_.at(text_at(worker, "service"));
+    const auto finished = static_cast<double>(all.finished - number_at(worker, "finished"));
+    const auto failed = static_cast<double>(all.failed - number_at(worker, "failed"));
+    return in_row >= in_row_min && finished > 0 &&
+           std::pow(failed / (failed + finished), static_cast<double>(in_row)) < chance_max;
+}
+
 std::vector<PoolTroubles::Trouble> PoolTroubles::of(const std::string& machine,
                                                     const envelope::Json& answer) const {
     std::vector<Trouble> all;
     for (const envelope::Json& worker : list_at(answer, "workers")) {
+        const std::string program = program_text(worker);
         const std::string name = "the worker " + text_at(worker, "terminal") + "@" + machine +
-                                 " of " + text_at(worker, "service");
+                                 " of " + text_at(worker, "service") +
+                                 (program.empty() ? "" : " (" + program + ")");
+        const std::size_t before = all.size();
         if (const std::uint64_t hung = number_at(worker, "hung"); hung > 0) {
             all.push_back({name + " hangs in " + format_plural(hung, "job") +
                            " whose time is over: restart it to free the slot"});
@@ -41,6 +67,11 @@ std::vector<PoolTroubles::Trouble> PoolTroubles::of(const std::string& machine,
                            (answer.contains("agent")
                                 ? "; `sudo jetway dismiss " + machine + "` at the issuer removes it"
                                 : "")});
+        } else if (rejects_all(worker)) {
+            all.push_back({name + " has answered its last " +
+                           format_plural(number_at(worker, "ownErrorsInRow"), "job") +
+                           " with an error while others succeed. The code is its own, so it keeps "
+                           "getting jobs: stop it, and see its log"});
         } else if (flag_at(worker, "refusing")) {
             all.push_back(
                 {name + " has refused its last " +
@@ -48,6 +79,9 @@ std::vector<PoolTroubles::Trouble> PoolTroubles::of(const std::string& machine,
                      " with a status such as 403 or 404, so others are preferred: see whether "
                      "it has the model and the API key, or needs --rewrite-host",
                  false});
+        }
+        if (all.size() > before) {
+            all.back().worker = text_at(worker, "service") + " " + text_at(worker, "terminal");
         }
     }
     for (const envelope::Json& pool : list_at(answer, "pools")) {

@@ -213,6 +213,7 @@ private:
         if (has_agents) {
             AgentClaims::add_columns(columns);
         }
+        columns.emplace_back("PROGRAM");
         Table workers(std::move(columns));
         for (const auto& [place, row] : workers_) {
             const std::string state = text_at(row, "state");
@@ -229,6 +230,7 @@ private:
             if (has_agents) {
                 AgentClaims(row).add_to(cells);
             }
+            cells.emplace_back(program_text(row));
             workers.add(std::move(cells));
         }
         std::string text =

@@ -3,6 +3,7 @@
 #include <map>
 #include <set>
 
+#include "faces/console/account.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
 
@@ -109,10 +110,17 @@ private:
 
     void add_services(const std::string& machine, const Json& answer) {
         for (const Json& service : list_at(answer, "services")) {
+            // A router of 0.6.0 has no accounts.
+            const Account account(object_at(service, "account"));
             Json handlers = Json::object();
-            for (const char* key : {"handled", "failed", "pending", "discarded"}) {
-                if (number_at(service, key) > 0) {
-                    handlers[key] = number_at(service, key);
+            for (const auto& [key, count] :
+                 {std::pair("handled", number_at(service, "handled")),
+                  {"failed", std::max(account.total.errors, number_at(service, "failed"))},
+                  {"waiting", account.waiting},
+                  {"running", account.running},
+                  {"discarded", number_at(service, "discarded")}}) {
+                if (count > 0) {
+                    handlers[key] = count;
                 }
             }
             result_.services.push_back({.service = text_at(service, "name"),

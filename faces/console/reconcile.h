@@ -32,7 +32,7 @@ struct ServiceRow {
     std::uint64_t sent = 0;
     std::uint64_t queued_bytes = 0;
     std::string refused;  // "no-route 3, overloaded 1": refusals of what was sent to it
-    std::string handlers{};  // "handled 5, pending 2": what its programs have reported
+    std::string handlers{};  // "handled 5, waiting 2": its account
 };
 
 struct Reconciled {

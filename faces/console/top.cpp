@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <cmath>
+#include <map>
 #include <nlohmann/json.hpp>
 
 #include "base/text_decoder.h"
+#include "faces/console/account.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
 #include "faces/console/views.h"
@@ -101,6 +103,51 @@ Json topic_rates(const Span& span, const Json& after) {
     return all;
 }
 
+// The accounts that have open calls or errors, or have had a call lately. Each gets its rate.
+Json service_rates(const Span& span, const Json& after) {
+    constexpr std::uint64_t day_ms = 86'400'000;
+    Json rows = Json::array();
+    for (const Json& now : list_at(after, "serviceMetrics")) {
+        const Account account(now);
+        const Account then(
+            row_of(list_at(span.before(), "serviceMetrics"), "name", text_at(now, "name")));
+        const std::uint64_t ended =
+            account.total.ended() - std::min(account.total.ended(), then.total.ended());
+        if (account.waiting + account.running + account.recent.ended() + ended > 0 ||
+            (account.total.errors > 0 && number_at(now, "lastErrorMs") < day_ms)) {
+            rows.emplace_back(now)["callsPerSecond"] =
+                std::round(static_cast<double>(ended) / span.seconds() * 10) / 10;
+        }
+    }
+    return rows;
+}
+
+// One row for each service, with the sums of these routers.
+Json service_table(const std::vector<Json>& routers) {
+    std::map<std::string, std::pair<Account, double>> sums;
+    for (const Json& router : routers) {
+        for (const Json& row : list_at(router, "services")) {
+            auto& [account, rate] = sums[text_at(row, "name")];
+            account.add(row);
+            rate += row.value("callsPerSecond", 0.0);
+        }
+    }
+    Json rows = Json::array();
+    for (const auto& [name, sum] : sums) {
+        const auto& [account, rate] = sum;
+        rows.push_back({{"name", name},
+                        {"up", account.up},
+                        {"rate", rate},
+                        {"waiting", account.waiting},
+                        {"running", account.running},
+                        {"queue", format_time(account.recent.mean_queue())},
+                        {"handler", format_time(account.recent.mean_handler())},
+                        {"handled", account.total.handled},
+                        {"failed", account.total.errors}});
+    }
+    return rows;
+}
+
 std::size_t widest_line(std::string_view text) {
     std::size_t widest = 0;
     while (!text.empty()) {
@@ -113,7 +160,8 @@ std::vector<Field> fields_that_fit(const Json& rows, std::vector<Field> fields,
                                    std::size_t window_width) {
     for (const std::string_view heading :
          {"THEIR BYTES/s", "p99", "TURN p50", "FORWARDED/s", "DELIVERED/s", "CONNECTIONS", "LEAST",
-          "RESUMED", "STREAMS", "WAITING", "RESENT", "UP", "REFUSED/s", "BYTES IN/s"}) {
+          "RESUMED", "STREAMS", "RESENT", "UP", "REFUSED/s", "BYTES IN/s", "INSTANCES",
+          "CALLS/s"}) {
         if (window_width == 0 || widest_line(table_text(rows, fields, "", false)) <= window_width) {
             break;
         }
@@ -168,6 +216,11 @@ Json rates(const Json& before, const Json& after) {
             refused[code] = {{"perSecond", rate}, {"ever", count}};
         }
     }
+    Json services = service_rates(span, after);
+    Account all;
+    for (const Json& row : services) {
+        all.add(row);
+    }
     const Json& process = object_at(after, "process");
     const double cpu =
         static_cast<double>(Span::grown(object_at(then, "process"), process, "cpuMicroseconds"));
@@ -183,7 +236,8 @@ Json rates(const Json& before, const Json& after) {
             {"forwardedPerSecond", span.rate(envelopes_then, envelopes, "forwarded")},
             {"deliveredPerSecond", span.rate(envelopes_then, envelopes, "delivered")},
             {"refusedPerSecond", refused_in_all},
-            {"waiting", number_at(envelopes, "waiting")},
+            {"waiting", std::max(all.waiting, number_at(envelopes, "waiting"))},
+            {"services", std::move(services)},
             {"messages", object_at(after, "messages")},
             {"topics", topic_rates(span, after)},
             {"outbox", object_at(after, "outbox")},
@@ -262,6 +316,15 @@ std::string top_text(const std::vector<Json>& routers, bool colour, std::size_t 
                    {"p99", "p99", Form::milliseconds},
                    {"CPU %", "cpuPercent", Form::rate},
                    {"MEMORY", "residentBytes", Form::bytes}});
+    add(service_table(routers), {{"SERVICE", "name"},
+                                 {"INSTANCES", "up", Form::count},
+                                 {"CALLS/s", "rate", Form::rate},
+                                 {"WAITING", "waiting", Form::count},
+                                 {"RUNNING", "running", Form::count},
+                                 {"IN QUEUE", "queue", Form::number},
+                                 {"IN HANDLER", "handler", Form::number},
+                                 {"HANDLED", "handled", Form::count},
+                                 {"FAILED", "failed", Form::count}});
     add(terminals, {{"MACHINE", "router"},
                     {"TERMINAL", "name"},
                     {"CONNECTIONS", "connections", Form::number},
@@ -284,7 +347,7 @@ std::string top_text(const std::vector<Json>& routers, bool colour, std::size_t 
                    {"UNSETTLED MESSAGES", "unsettled", Form::count},
                    {"COPIES", "keptBytes", Form::bytes},
                    {"RESENT", "resent", Form::count},
-                   {"RELEASED", "released", Form::count},
+                   {"REDIRECTED", "released", Form::count},
                    {"FAILED", "failed", Form::count}});
     add(outboxes, {{"MACHINE", "router"},
                    {"DURABLE MESSAGES", "waiting", Form::count},

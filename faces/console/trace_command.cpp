@@ -1,11 +1,13 @@
 #include <map>
 #include <nlohmann/json.hpp>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "envelope/address.h"
 #include "faces/console/checks.h"
 #include "faces/console/commands.h"
+#include "faces/console/delay.h"
 #include "faces/console/fields.h"
 #include "faces/console/table.h"
 #include "faces/console/text.h"
@@ -125,7 +127,7 @@ std::string trace_text(const Json& trace, bool colour) {
         flag_at(list_at(trace, "legs")[0], "dry")) {
         text += "an envelope was sent the same way, untraced: its answer goes elsewhere\n";
     }
-    return text;
+    return trace.contains("delay") ? text + "\n" + delay_text(trace["delay"]) : text;
 }
 
 namespace {
@@ -169,8 +171,11 @@ public:
     }
 
     void on_answer(Host& host, std::uint64_t id, const base::Result<Json>& answer) override {
+        if (asked_for_account_.erase(id) > 0) {
+            return take_statistics(host, answer ? *answer : Json());
+        }
         const auto request = requests_.find(id);
-        if (request == requests_.end()) {
+        if (request == requests_.end() || trace_->done()) {
             return;
         }
         if (answer) {
@@ -209,20 +214,58 @@ private:
                 requests_.emplace(host.ask(std::move(sent)), request.id);
             }
         }
-        if (trace_->done()) {
-            const Json trace = trace_->json();
-            host.print(options_.json ? json_line(trace) + "\n" : trace_text(trace, host.colour()));
-            const std::string outcome = text_at(trace, "outcome");
-            host.finish(outcome == "refused"     ? "refused"
-                        : outcome == "silent"    ? "timeout"
-                        : flag_at(trace, "gaps") ? "incomplete"
-                                                 : "");
+        if (trace_->done() && result_.is_null()) {
+            result_ = trace_->json();
+            ask_for_account(host);
         }
+    }
+
+    // A pool's queue is at the first router. A confined machine has no second leg, and may not ask.
+    void ask_for_account(Host& host) {
+        const Json& legs = result_["legs"];
+        if (legs.size() > 1 && envelope::valid_name(service()) &&
+            !envelope::reserved_name(service())) {
+            for (const std::string& machine :
+                 std::set{text_at(legs[0], "from"), text_at(legs[1], "from")}) {
+                asked_for_account_.insert(host.ask({.name = "statistics", .machine = machine}));
+            }
+        }
+        if (asked_for_account_.empty()) {
+            finish(host);
+        }
+    }
+
+    void take_statistics(Host& host, const Json& statistics) {
+        for (const Json& row : list_at(statistics, "serviceMetrics")) {
+            if (text_at(row, "name") == service()) {
+                account_.add(row);
+            }
+        }
+        if (asked_for_account_.empty()) {
+            result_["delay"] = delay_json(number_at(result_["legs"][0], "microseconds"), account_);
+            finish(host);
+        }
+    }
+
+    void finish(Host& host) const {
+        host.print(options_.json ? json_line(result_) + "\n" : trace_text(result_, host.colour()));
+        const std::string outcome = text_at(result_, "outcome");
+        host.finish(outcome == "refused"       ? "refused"
+                    : outcome == "silent"      ? "timeout"
+                    : flag_at(result_, "gaps") ? "incomplete"
+                                               : "");
+    }
+
+    std::string_view service() const {
+        return envelope::split_address(options_.destination).service;
     }
 
     TraceOptions options_;
     std::optional<Trace> trace_;
     std::map<std::uint64_t, std::uint64_t> requests_;  // the trace's ids by the Host's
+    Json result_;
+    std::set<std::uint64_t> asked_for_account_;
+    Account account_;
 };
 
 }  // namespace

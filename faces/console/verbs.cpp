@@ -100,7 +100,8 @@ const std::vector<Verb>& own_verbs() {
          .words = "DEST",
          .more = "Shows each hop to the service and back: how long the envelope was there,\n"
                  "what waits there, and why it took that path. The service gets nothing\n"
-                 "without --deliver.\n"
+                 "without --deliver. At the end, it divides a call's time among the\n"
+                 "network, the service's queue and its handler, and says what would help.\n"
                  "Exit codes: 1 refused, 5 the trace timed out, 7 a router did not\n"
                  "report.\n",
          .examples = {"trace gpu-server", "trace gpu-server --reply-to mp4-encoder@machine-a",
@@ -151,7 +152,7 @@ const std::vector<Verb>& own_verbs() {
                  "Exit codes: 0 every number adds up, 1 one does not, 7 a machine is\n"
                  "missing.\n",
          .examples = {"ledger", "ledger --json > books.json && jetway ledger --check books.json"},
-         .options = {json_option},
+         .options = {{"--at", "MACHINE", "only this machine"}, json_option},
          .at = "",
          .make = make_ledger},
         {.name = "graph",

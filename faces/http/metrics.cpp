@@ -498,20 +498,34 @@ private:
 
     void services() {
         const Json& rows = at(all_, "serviceMetrics");
-        const auto column = [&](std::string_view key) {
+        const auto column = [&](std::string_view key, double unit = 1) {
             for (const Json& row : rows) {
-                out_.add({{"service", text(row, "name")}}, number(row, key));
+                if (row.contains(key)) {  // a router of 0.6.0 doesn't know all
+                    out_.add({{"service", text(row, "name")}}, number(row, key) / unit);
+                }
             }
         };
         counter("jetway_service_requests_total",
                 "Messages and HTTP requests that this router delivered or refused.");
         column("requests");
-        counter("jetway_service_errors_total", "Requests and connections that failed, by cause.");
+        counter("jetway_service_errors_total", "Calls and connections that failed, by cause.");
         for (const Json& row : rows) {
             for (const auto& [cause, count] : at(row, "errors").items()) {
                 out_.add({{"service", text(row, "name")}, {"cause", cause}}, number(count));
             }
         }
+        counter("jetway_service_handled_total", "Calls whose handler here has succeeded.");
+        column("handled");
+        gauge("jetway_service_waiting", "Calls that wait at this router or in its programs.");
+        column("waiting");
+        gauge("jetway_service_running", "Calls that handlers here are working on.");
+        column("running");
+        counter("jetway_service_timed_total", "Calls whose times the programs here have reported.");
+        column("timed");
+        counter("jetway_service_queue_seconds_total", "Time that calls waited for a handler.");
+        column("queueMicroseconds", 1e6);
+        counter("jetway_service_handler_seconds_total", "Time that handlers worked on calls.");
+        column("handlerMicroseconds", 1e6);
         out_.begin("jetway_service_response_seconds", "histogram",
                    "Time from the delivery of a request to its answer.");
         for (const Json& row : rows) {

@@ -2,18 +2,16 @@
 
 #include <algorithm>
 
-#include "envelope/address.h"
 #include "envelope/packer.h"
 
 namespace jetway::router {
 
 namespace {
 
-// A short backlog matters only to `ledger`. A long one sets the pace of its senders.
+// A short backlog matters only to the views. A long one sets the pace of its senders.
 constexpr base::Duration short_backlog_interval = std::chrono::seconds(1);
 constexpr base::Duration long_backlog_interval_min = std::chrono::milliseconds(2);
 constexpr base::Duration long_backlog_interval_max = std::chrono::milliseconds(100);
-constexpr std::size_t services_with_results_max = 4'096;
 constexpr std::uint64_t reported_amount_max = std::uint64_t{1} << 40U;
 
 }  // namespace
@@ -62,6 +60,7 @@ void Backlogs::ask(Connection& client, base::Instant now) {
     if (!backlog.is_reported || client.is_handed_over || std::exchange(backlog.is_asked, true)) {
         return;
     }
+    backlog.asked_at = now;
     for (auto& [name, one] : backlog.names) {
         one.when_asked = one.pending;
     }
@@ -79,7 +78,9 @@ void Backlogs::on_report(Connection& client, const envelope::BacklogReport& repo
     }
     std::map<std::string_view, ClientBacklog::Amount> reported;
     for (const envelope::WorkReport::Service& service : report.services) {
-        backlog.names.try_emplace(service.name);  // it may have come from the previous router
+        // The name is new if its envelopes have come from the previous router.
+        backlog.names[service.name].waits_since =
+            now - std::chrono::milliseconds(service.oldest_ms);
         reported[service.name] = {std::min(service.bytes, reported_amount_max),
                                   std::min(service.count, reported_amount_max)};
     }
@@ -90,11 +91,11 @@ void Backlogs::on_report(Connection& client, const envelope::BacklogReport& repo
         const ClientBacklog::Amount left = reported[name];
         const ClientBacklog::Amount before = std::exchange(one.when_asked, {});
         const std::uint64_t begun = before.bytes - std::min(before.bytes, left.bytes);
-        results_of(name).finished += before.count - std::min(before.count, left.count);
         one.pending = {one.pending.bytes - before.bytes + left.bytes,
                        one.pending.count - before.count + left.count};
         one.begun_bytes += begun;
         one.reported_bytes = left.bytes;
+        one.reported_count = left.count;
         progress += begun;
         backlog.is_long = backlog.is_long || is_long(one.pending.bytes);
     }
@@ -113,10 +114,7 @@ std::vector<envelope::Discard> Backlogs::on_ended(Connection& client) {
     std::vector<envelope::Discard> lost;
     schedule(client, base::never);
     for (const auto& [name, one] : std::exchange(client.forwarding.backlog.names, {})) {
-        if (client.terminal.closing_code() == "shutdown") {
-            results_of(name).finished += one.pending.count;
-        } else if (one.reported_bytes > 0) {
-            results_of(name).finished += one.pending.count;
+        if (client.terminal.closing_code() != "shutdown" && one.reported_bytes > 0) {
             lost.push_back({.service = name,
                             .source = {},
                             .answer_to = {},
@@ -134,11 +132,6 @@ void Backlogs::on_deadline(base::Instant now) {
             ask(*client, now);
         }
     }
-}
-
-Backlogs::Results& Backlogs::results_of(const std::string& service) {
-    const bool has_room = results_.size() < services_with_results_max || results_.contains(service);
-    return has_room && !envelope::reserved_name(service) ? results_[service] : other_results_;
 }
 
 }  // namespace jetway::router

@@ -1,11 +1,10 @@
 // Backlogs: follows envelopes from their delivery to their handlers (docs/protocol.md, "Backlogs").
-// It decides when a client is asked for its backlog, and keeps the results for `ledger`.
+// It decides when a client is asked for its backlog.
 //
 // Promises: a client has at most one open question, and an idle one gets none.
 // Left to others: Backpressure holds the senders, and Discards tells them of losses.
 #pragma once
 
-#include <map>
 #include <set>
 #include <string>
 #include <utility>
@@ -17,14 +16,6 @@ namespace jetway::router {
 
 class Backlogs {
 public:
-    struct Results {
-        std::uint64_t finished = 0;   // handled or discarded
-        std::uint64_t failed = 0;     // by a handler whose error nobody receives
-        std::uint64_t discarded = 0;  // without an end of their handler
-
-        std::uint64_t handled() const { return finished - std::min(finished, discarded); }
-    };
-
     // Both must outlive this object.
     Backlogs(const terminal::Options& options, ConnectionTable& connections)
         : options_(options), connections_(connections) {}
@@ -44,9 +35,6 @@ public:
     void on_deadline(base::Instant now);
     base::Instant next_deadline() const { return due_.empty() ? base::never : due_.begin()->first; }
 
-    Results& results_of(const std::string& service);
-    const std::map<std::string, Results>& results() const { return results_; }
-
 private:
     bool is_long(std::uint64_t bytes) const { return bytes > options_.backlog / 2; }
     void schedule(Connection& client, base::Instant at);
@@ -54,8 +42,6 @@ private:
     const terminal::Options& options_;
     ConnectionTable& connections_;
     std::set<std::pair<base::Instant, TerminalId>> due_;
-    std::map<std::string, Results> results_;
-    Results other_results_;  // of the services beyond the limit
 };
 
 }  // namespace jetway::router

@@ -88,11 +88,11 @@ void Calls::end_span_at_answer(Transit& transit, const ServiceEntry* service, ba
     transit.span = {};
 }
 
-void Calls::on_refused(const envelope::EnvelopeView& view, Refusal refusal) {
-    const auto meter = meters_.find(table(), envelope::split_address(view.destination).service);
-    if (meter != nullptr && view.error.empty()) {
-        ++meter->requests;
-        ++(refusal == Refusal::timeout ? meter->timed_out : meter->refused);
+void Calls::on_refused(const Transit& call, Refusal refusal, base::Instant now) {
+    if (const auto meter =
+            call.view.error.empty() ? meters_.find(table(), call.view.destination) : nullptr) {
+        meter->turned_away += call.delivery.was_released ? 0 : 1;
+        meter->add_refusal(refusal, now);
     }
 }
 
@@ -115,7 +115,13 @@ void Calls::on_answer(Transit& answer, base::Instant now) {
         return;
     }
     const std::uint64_t request = envelope::RequestKey(view.destination, view.in_reply_to).hash();
-    if (answer.origin == Origin::service) {
+    const Connection* from = connections_.find(answer.from);
+    const bool is_of_message = envelope::split_address(view.destination).service == "echo" &&
+                               !answer.is_job() && from != nullptr && from->forwarding.flows.is_on;
+    if (is_of_message) {
+        meters_.on_unwanted_answer(request);
+    }
+    if (answer.origin == Origin::service && !is_of_message) {
         on_plain_answer(request, view.source, view.error, answer.body.size(), now);
     } else if (tracer_.awaits_answer(request)) {
         end_span_of(request, view.error, now);

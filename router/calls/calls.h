@@ -49,19 +49,24 @@ public:
     // Call it before the envelope is sent: a refusal, which counts as an answer, can come at once.
     void on_request(const envelope::EnvelopeView& view, const Destination& to,
                     const Decision& decision, base::Instant now);
+    // `is_followed`: its program will report the outcome in a flow.
     void on_delivered(const ServiceEntry& service, const envelope::EnvelopeView& view,
-                      std::string_view answer_to, std::size_t size, base::Instant now) {
+                      std::string_view answer_to, std::size_t size, bool is_followed,
+                      base::Instant now) {
         ServiceMeter& meter = *meters_.of(service);
-        meter.requests += view.error.empty() ? 1U : 0U;
+        meter.delivered += view.error.empty() ? 1U : 0U;
         meter.bytes_in += size;
         if (expects_answer(view)) {
             meters_.on_request(meter, envelope::RequestKey(answer_to, view.id).hash(),
                                answer_timeout_ms(&service, view.timeout_ms), now);
+        } else if (!is_followed && view.error.empty() && (view.id.empty() || view.is_answer())) {
+            meter.figures.add(Figure::handled, 1, now);  // nobody will say more
         }
     }
     // For a sampled envelope that was delivered. The span of a request lasts until its answer.
     void end_span_at_answer(Transit& transit, const ServiceEntry* service, base::Instant now);
-    void on_refused(const envelope::EnvelopeView& view, Refusal refusal);
+    // Call it only if no router tries the envelope again.
+    void on_refused(const Transit& call, Refusal refusal, base::Instant now);
     // The answer was refused, because its machine may no longer offer the service. Tells its receiver.
     void on_offer_removed(const envelope::EnvelopeView& answer, std::string_view machine,
                           base::Instant now);
@@ -74,7 +79,7 @@ public:
     }
     void on_plain_answer(std::uint64_t request, std::string_view source, base::ByteView error,
                          std::size_t size, base::Instant now) {
-        meters_.on_answer(request, source, size, !error.empty(), now);
+        meters_.on_answer(request, source, size, error, now);
         if (tracer_.awaits_answer(request)) {
             end_span_of(request, error, now);
         }

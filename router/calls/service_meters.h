@@ -1,9 +1,12 @@
-// ServiceMeters: requests, errors, response times, connections and bytes of each service.
+// ServiceMeters: this router's part of each service's account, for every kind of call.
 //
-// A request is counted once in the mesh: at the router that delivers it, or at the one that refuses
-// it. The number of meters is bounded. Further services share one.
+// A call is counted once in the mesh. What a handler makes of it counts at the handler's router, a
+// refusal at the router that refuses it for good, and a loss at the sender's router.
+// The number of meters is bounded. Further services share one.
+// Left to others: what waits or runs now is read from the queues, in control/accounts_view.cpp.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <map>
 #include <memory>
@@ -18,22 +21,70 @@
 
 namespace jetway::router {
 
+enum class Figure : std::uint8_t {
+    handled,
+    failed,  // by its handler
+    timed_out,
+    refused,
+    lost,  // with a program, a link or a machine
+    connections,
+    answers,  // those that have a response time
+    response_microseconds,
+    timed,  // calls of which the next two are known
+    queue_microseconds,
+    handler_microseconds,
+};
+
+// Sums since the router's start, and those of about the last minute.
+class Figures {
+public:
+    void add(Figure figure, std::uint64_t amount, base::Instant now) {
+        if (now >= turned_at_ + period) {
+            turn(now);
+        }
+        total_[static_cast<std::size_t>(figure)] += amount;
+        last_at_ = now;
+    }
+    void add_past(Figure figure, base::Instant then, base::Instant now);
+    std::uint64_t total(Figure figure) const { return total_[static_cast<std::size_t>(figure)]; }
+    std::uint64_t recent(Figure figure, base::Instant now) const;
+    base::Instant last_at() const { return last_at_; }
+
+private:
+    using Sums = std::array<std::uint64_t, 11>;
+    static constexpr base::Duration period = std::chrono::seconds(30);
+
+    void turn(base::Instant now);
+
+    Sums total_{};
+    Sums before_this_period_{};
+    Sums before_last_period_{};
+    base::Instant turned_at_ = base::Instant::min();
+    base::Instant last_at_ = base::never;
+};
+
 struct ServiceMeter {
-    std::uint64_t requests = 0;
-    std::uint64_t connections = 0;
+    std::uint64_t delivered = 0;
+    std::uint64_t turned_away = 0;  // without any delivery
+    std::uint64_t sent = 0;         // answers
+    std::uint64_t discarded = 0;    // after their delivery, without an end of their handler
     std::uint64_t open_connections = 0;
-    std::uint64_t failed = 0;  // answered with an error
-    std::uint64_t timed_out = 0;
-    std::uint64_t refused = 0;
     std::uint64_t bytes_in = 0;  // to the service
     std::uint64_t bytes_out = 0;
+    Figures figures;
+    Refusals refusals{};
     Histogram<13> response_time{{250, 1'000, 2'500, 5'000, 10'000, 25'000, 50'000, 100'000, 250'000,
                                  1'000'000, 2'500'000, 10'000'000, 60'000'000}};  // microseconds
+    std::string last_error;  // only its code, since a handler's message can have private data
+    base::Instant last_error_at = base::never;
+    base::Instant last_loss_at = base::never;
+    bool is_offered = true;  // false for a name that no machine has had
 
-    void add_response_time(base::Duration time) {
-        response_time.add(
-            static_cast<std::uint64_t>(std::max<std::int64_t>(0, base::to_microseconds(time))), 1);
-    }
+    std::uint64_t requests() const { return delivered + turned_away; }
+    void add_response_time(base::Instant began, base::Instant now);
+    void add_error(Figure kind, std::string_view code, base::Instant now, std::uint64_t count = 1);
+    void add_past_timeout(base::Instant then, base::Instant now);
+    void add_refusal(Refusal refusal, base::Instant now);
 };
 
 class ServiceMeters {
@@ -49,16 +100,19 @@ public:
         }
         return service.meter;
     }
-    // Also finds that of a service which is gone. Null for names that no machine has offered.
-    std::shared_ptr<ServiceMeter> find(const RouteTable& table, std::string_view service);
+    // The meter for the service of an address, also if that is gone. Null for a router, a client or a
+    // capability. A name that no machine has offered gets one only while there is room.
+    std::shared_ptr<ServiceMeter> find(const RouteTable& table, std::string_view address);
 
     // Starts to measure a response time. With very many requests in flight, some are left out.
     // `request` is the hash of its envelope::RequestKey.
     void on_request(ServiceMeter& meter, std::uint64_t request, std::uint32_t timeout_ms,
                     base::Instant now);
-    // `source` is that of the answer.
-    void on_answer(std::uint64_t request, std::string_view source, std::size_t size, bool is_error,
-                   base::Instant now);
+    // `source` and `error` are those of the answer.
+    void on_answer(std::uint64_t request, std::string_view source, std::size_t size,
+                   base::ByteView error, base::Instant now);
+    // Only frees the request's slot, because a flow brings the outcome of this call.
+    void on_unwanted_answer(std::uint64_t request);
     void on_cancel(std::uint64_t request, base::Instant now);
 
     // Copies, in which the requests that are overdue by now have timed out.
@@ -70,12 +124,15 @@ private:
         ServiceMeter* meter = nullptr;  // null: the slot is free
         base::Instant began{};
         std::uint32_t timeout_ms = 0;
+        bool is_cancelled = false;  // so it has its outcome, whatever the answer is
 
+        base::Instant due() const { return began + std::chrono::milliseconds(timeout_ms); }
         bool is_overdue(base::Instant now) const {
-            return timeout_ms > 0 && now >= began + std::chrono::milliseconds(timeout_ms);
+            return timeout_ms > 0 && !is_cancelled && now >= due();
         }
     };
 
+    bool is_full() const { return meters_.size() - meters_.count(others) >= services_max_; }
     std::shared_ptr<ServiceMeter> add(const std::string& service);
     void evict_unused();
     Pending* find_pending(std::uint64_t request);

@@ -25,6 +25,8 @@ struct ClientBacklog {
         Amount when_asked;
         std::uint64_t begun_bytes = 0;  // in all
         std::uint64_t reported_bytes = 0;
+        std::uint64_t reported_count = 0;
+        base::Instant waits_since = base::never;  // the oldest envelope, by the last report
 
         void add(std::size_t bytes) {
             pending.bytes += bytes;
@@ -48,6 +50,7 @@ struct ClientBacklog {
     bool is_asked = false;
     bool is_long = false;  // so it is asked often
     base::Instant ask_at = base::never;
+    base::Instant asked_at{};
     base::Duration interval{};
     std::map<std::string, Name, std::less<>> names;
 };

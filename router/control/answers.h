@@ -133,6 +133,9 @@ Answer past_routes(const RouterState& router, std::uint64_t age_ms);
 nlohmann::ordered_json cut_off_json(const RouterState& router, std::string_view destination = {});
 // `pools` and `workers` of the answer to `pools`. An empty `service` stands for all.
 nlohmann::ordered_json pools_json(const RouterState& router, std::string_view service = {});
+// Visits each service's account, by name: docs/protocol.md, "Accounts".
+using VisitAccount = std::function<void(const ServiceMeter& meter, nlohmann::ordered_json row)>;
+void for_each_account(const RouterState& router, const VisitAccount& visit);
 // The totals, and the few queues that most need attention.
 nlohmann::ordered_json outbox_totals_json(const RouterState& router);
 nlohmann::ordered_json topic_totals_json(const RouterState& router);

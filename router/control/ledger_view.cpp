@@ -34,25 +34,21 @@ void add_link(Rows& links, const RouterState& router, const Neighbour& neighbour
               packed(streams_json(counts != nullptr ? counts->streams : StreamCounters{})));
 }
 
-// A row for each service that is attached here, or for which envelopes are pending or were lost.
-Rows service_rows(const RouterState& router) {
+// A row for each service that is attached here, or whose account has more than successes.
+Json service_rows(const RouterState& router) {
     struct Sums {
         std::size_t instances = 0;
-        std::uint64_t delivered = 0;
-        std::uint64_t sent = 0;
         std::size_t queued_bytes = 0;
-        const Refusals* refused = nullptr;
         std::uint64_t pending = 0;
-        Backlogs::Results results;
+        ServiceMeter meter{};
+        Json account{};
     };
-    std::map<std::string_view, Sums> services;
+    std::map<std::string, Sums> services;
     for (const auto& [name, instances] : router.attachments.instances()) {
         Sums& sums = services[name];
         for (const services::Instance& instance : instances) {
             if (const Connection* connection = router.connections.find(instance.client)) {
                 ++sums.instances;
-                sums.delivered += connection->forwarding.envelopes_out;
-                sums.sent += connection->forwarding.envelopes_in;
                 sums.queued_bytes += connection->terminal.output().size();
             }
         }
@@ -62,21 +58,28 @@ Rows service_rows(const RouterState& router) {
             services[name].pending += backlog.pending.count;
         }
     });
-    for (const auto& [name, refused] : router.forwarding.refuser.record().by_service()) {
-        services[name].refused = &refused;
-    }
-    for (const auto& [name, results] : router.forwarding.backlogs.results()) {
-        if (services.contains(name) || results.discarded + results.failed > 0) {
-            services[name].results = results;
+    for_each_account(router, [&](const ServiceMeter& meter, Json account) {
+        const std::string name = account["name"];
+        if (services.contains(name) || name == ServiceMeters::others || account["waiting"] != 0 ||
+            meter.discarded > 0 || meter.last_error_at != base::never) {
+            services[name].meter = meter;
+            services[name].account = std::move(account);
         }
-    }
-    Rows rows;
+    });
+    Json rows = Json::array();
     for (const auto& [name, sums] : services) {
-        rows.add("name", name, "instances", sums.instances, "delivered", sums.delivered, "sent",
-                 sums.sent, "queuedBytes", sums.queued_bytes, "refused",
-                 packed(sums.refused != nullptr ? refusals(*sums.refused) : Json::object()),
-                 "pending", sums.pending, "handled", sums.results.handled(), "failed",
-                 sums.results.failed, "discarded", sums.results.discarded);
+        const ServiceMeter& meter = sums.meter;
+        rows.push_back({{"name", name},
+                        {"instances", sums.instances},
+                        {"delivered", meter.delivered},
+                        {"sent", meter.sent},
+                        {"queuedBytes", sums.queued_bytes},
+                        {"refused", refusals(meter.refusals)},
+                        {"pending", sums.pending},
+                        {"handled", meter.figures.total(Figure::handled)},
+                        {"failed", meter.figures.total(Figure::failed)},
+                        {"discarded", meter.discarded},
+                        {"account", sums.account}});
     }
     return rows;
 }
@@ -114,8 +117,8 @@ Answer answer_ledger(const RouterState& router, const ControlRequest& /*request*
     });
     router.neighbours.for_each(
         [&](const Neighbour& neighbour) { add_link(links, router, neighbour); });
-    const Rows services = service_rows(router);
-    return packed(answer, {{"links", &links}, {"terminals", &terminals}, {"services", &services}});
+    answer["services"] = service_rows(router);
+    return packed(answer, {{"links", &links}, {"terminals", &terminals}});
 }
 
 }  // namespace jetway::router

@@ -122,16 +122,22 @@ Json pools_json(const RouterState& router, std::string_view service) {
             }
             const WorkerRecords::Record& record =
                 router.farm.pools().running().records().of({terminal, name});
+            const Connection* program = router.connections.find(terminal);
+            const std::int64_t pid =
+                program != nullptr ? program->arrival.user.value_or(SystemUser{}).pid : 0;
             answer["workers"].push_back(
                 {{"service", name},
                  {"terminal", router.terminal_name(terminal)},
+                 {"program", program != nullptr ? program->program : std::string()},
+                 {"pid", pid != 0 ? Json(pid) : Json()},
                  {"version", instance != nullptr ? instance->service.version : std::string()},
                  {"state", worker.state()},
                  {"slots", own_slots},
                  {"busy", worker.busy},
                  {"oldestJobMs", age_ms(worker.oldest_job)},
-                 {"finished", record.finished + record.unjudged},
-                 {"failed", record.failed},
+                 {"finished", record.finished + record.unjudged - record.own_errors},
+                 {"failed", record.failed + record.own_errors},
+                 {"ownErrorsInRow", record.own_errors_in_row},
                  {"hung", worker.hung},
                  {"failuresInRow", record.failures_in_row},
                  {"failedTrial", record.has_failed_trial},

@@ -378,6 +378,49 @@ Json cut_off_json(const RouterState& router, std::string_view destination) {
     return rows;
 }
 
+namespace {
+
+// The members without a route. Without a roster, these are the machines of the deployment file, and
+// those that have vanished with a service within a day.
+Json missing_json(const RouterState& router, const Json& cut_off) {
+    const auto absent = router.forwarding.availability.machines().absent(router.now);
+    std::map<std::string, Json> rows;
+    for (const envelope::MemberRecord& member : router.records->roster().missing(router.now)) {
+        rows[member.machine] = {{"missingMs", 1'000 * member.missing_seconds},
+                                {"services", member.services}};
+    }
+    for (const Json& part : cut_off) {
+        for (const std::string machine : part["machines"]) {
+            rows.try_emplace(machine,
+                             Json{{"services", router.options.deployed->at(machine).services}});
+        }
+    }
+    const bool knows_all = router.records->keeps_members() || router.options.deployed != nullptr;
+    for (const auto& [machine, known] : absent) {
+        if (!rows.contains(machine) && (knows_all || known.services.empty() ||
+                                        known.state != Reachability::State::unreachable)) {
+            continue;
+        }
+        Json& row = rows[machine];
+        if (!known.roles.empty()) {
+            row["roles"] = known.roles;
+        }
+        if (!row.contains("missingMs")) {
+            std::set<std::string> services = row.value("services", std::set<std::string>());
+            services.insert(known.services.begin(), known.services.end());
+            row["services"] = services;
+            row["missingMs"] = base::to_microseconds(router.now - known.since) / 1'000;
+        }
+    }
+    Json all = Json::array();
+    for (const auto& [machine, row] : rows) {
+        all.emplace_back(Json{{"machineId", machine}}).update(row);
+    }
+    return all;
+}
+
+}  // namespace
+
 Answer answer_graph(const RouterState& router, const ControlRequest& request) {
     const bool all = request.flag("all");
     Rows machines;
@@ -429,18 +472,8 @@ Answer answer_graph(const RouterState& router, const ControlRequest& request) {
         }
     }
     answer["revoked"] = revoked;
-    Rows missing;
-    for (const envelope::MemberRecord& member : router.records->roster().missing(router.now)) {
-        Rows services;
-        for (const std::string& service : member.services) {
-            services.add_value(service);
-        }
-        missing.add("machineId", member.machine, "missingMs", 1'000 * member.missing_seconds,
-                    "services", services);
-    }
-    return packed(
-        answer,
-        {{"machines", &machines}, {"links", &links}, {"ways", &ways}, {"missing", &missing}});
+    answer["missing"] = missing_json(router, answer["cutOff"]);
+    return packed(answer, {{"machines", &machines}, {"links", &links}, {"ways", &ways}});
 }
 
 }  // namespace jetway::router

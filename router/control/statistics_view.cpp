@@ -159,18 +159,26 @@ Json links_json(const RouterState& router) {
 
 Json service_metrics_json(const RouterState& router) {
     Json rows = Json::array();
-    for (const auto& [name, meter] : router.calls.meters().read(router.now)) {
-        rows.push_back(
-            {{"name", name},
-             {"requests", meter.requests},
-             {"errors",
-              {{"failed", meter.failed}, {"timeout", meter.timed_out}, {"refused", meter.refused}}},
-             {"responseTime", histogram_json(meter.response_time)},
-             {"connections", meter.connections},
-             {"openConnections", meter.open_connections},
-             {"bytesIn", meter.bytes_in},
-             {"bytesOut", meter.bytes_out}});
-    }
+    for_each_account(router, [&rows](const ServiceMeter& meter, Json row) {
+        if (meter.is_offered) {
+            row["responseTime"] = histogram_json(meter.response_time);
+            row["openConnections"] = meter.open_connections;
+            row["bytesIn"] = meter.bytes_in;
+            row["bytesOut"] = meter.bytes_out;
+            rows.push_back(std::move(row));
+        }
+    });
+    return rows;
+}
+
+// The accounts with an error, or with calls that wait.
+Json troubled_accounts_json(const RouterState& router) {
+    Json rows = Json::array();
+    for_each_account(router, [&rows](const ServiceMeter& meter, Json row) {
+        if (meter.is_offered && (meter.last_error_at != base::never || row["waiting"] != 0)) {
+            rows.push_back(std::move(row));
+        }
+    });
     return rows;
 }
 
@@ -436,6 +444,7 @@ Answer answer_status(const RouterState& router, const ControlRequest& /*request*
             " is too old, so it gets no traffic: " + envelope::upgrade_advice(machine));
     }
     answer["severalPrimaries"] = several_primaries_json(router);
+    answer["accounts"] = troubled_accounts_json(router);
     if (!figures.agent.empty()) {
         answer["agent"] = figures.agent;
     }

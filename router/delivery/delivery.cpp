@@ -8,17 +8,6 @@ namespace jetway::router {
 
 using envelope::Fate;
 
-namespace {
-
-// Another try could pass, so the first router repeats the message.
-bool is_passing(Refusal refusal, const envelope::EnvelopeView& view) {
-    using enum Refusal;
-    return refusal == no_route || refusal == no_instance || refusal == link_lost ||
-           ((refusal == overloaded || refusal == timeout) && sort_of(view, false) == Sort::message);
-}
-
-}  // namespace
-
 std::uint64_t StoredDelivery::unreceived() const {
     std::uint64_t count = 0;
     for (const StoredLane& lane : lanes) {
@@ -117,6 +106,9 @@ void Delivery::on_settled(const Outflow& flow, const ReportTo& report_to, const 
     }
     const bool is_sender_told = listener.kind == ReportTo::Kind::sender;
     of_.counters.failed += flow.has_messages ? 1 : 0;
+    if (!is_raised && fate.kind != Fate::Kind::refused && fate.error->code == "link-lost") {
+        discards_.count_lost(lane.source, *fate.error, fate.error->at == flow.machine, now);
+    }
     if ((fate.kind == Fate::Kind::refused || !flow.has_messages) && !is_raised &&
         message != nullptr) {
         Transit refused = *message;
@@ -144,7 +136,7 @@ bool Delivery::absorbs(const Transit& transit, Refusal refusal, std::string_view
     }
     if (refusal == Refusal::no_route || refusal == Refusal::link_lost) {
         give_back(transit);
-    } else if (!is_passing(refusal, transit.view) &&
+    } else if (!Refuser::is_passing(refusal, transit.view) &&
                envelope::probed_address(transit.view).empty()) {
         const envelope::SharedError error = envelope::shared_error(
             {std::string(refusal_code(refusal)), std::string(why), of_.options.machine,
@@ -193,8 +185,9 @@ Delivery::Told Delivery::on_refused(const Transit& message, Refusal refusal,
              ? is_absent || refusal == Refusal::overloaded || refusal == Refusal::forbidden
              : is_absent && !is_final)) {
         inflows_.refuse_rest(to.party, error, of_.availability.is_returning(service, now), now);
-        return Told::everybody;
+        return Told::not_yet;
     }
+    of_.counters.failed += message.sort == Sort::message && to.kind != ReportTo::Kind::flow ? 1 : 0;
     // The farm sends the error of a job itself.
     const bool gets_envelope =
         message.job.role != JobRole::none && Refuser::goes_to_sender(message.view, refusal);

@@ -151,8 +151,9 @@ private:
     Discards& discards_;
     Lanes lanes_{of_};
     Outflows outflows_{of_, lanes_, *this};
-    Inflows inflows_{of_.options, of_.connections, of_.table, of_.availability,
-                     std::bind_front(&Delivery::send_receipt, this)};
+    Inflows inflows_{of_.options, of_.connections,
+                     of_.table,   of_.availability,
+                     of_.meters,  std::bind_front(&Delivery::send_receipt, this)};
     SenderReports reports_{of_.connections};
     SplitCalls split_;
     OnOutcome on_outcome_;

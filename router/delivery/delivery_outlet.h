@@ -3,6 +3,7 @@
 
 #include "envelope/flow.h"
 #include "router/calls/request_log.h"
+#include "router/calls/service_meters.h"
 #include "router/decision/decision.h"
 #include "router/table/availability.h"
 #include "router/transit/transit.h"
@@ -52,6 +53,7 @@ struct DeliveryParts {
     const Destinations& destinations;
     const Availability& availability;
     const RequestLog& requests;
+    ServiceMeters& meters;
     Counters& counters;
     DeliveryOutlet& outlet;
     const RouteTable& table = destinations.table();

@@ -62,6 +62,23 @@ void FlowReceivers::on_progress(std::uint64_t client, const envelope::Progress& 
     }
 }
 
+// Records and counts what a program has reported. The error answer of a hairpin counts by itself, and
+// a loss counts at the first router, which may also run the message again.
+std::uint64_t FlowReceivers::finish(Inflow& flow, const Share& share,
+                                    const std::vector<Share::Range>& ranges, const Fate& fate,
+                                    base::Instant now) {
+    const auto meter = ranges.empty() ? nullptr : meters_.find(table_, flow.services[share.part]);
+    for (const Share::Range& range :
+         meter != nullptr ? std::span(ranges) : std::span<const Share::Range>()) {
+        if (fate.kind == Fate::Kind::handled) {
+            meter->figures.add(Figure::handled, range.count, now);
+        } else if (fate.has_error() && !range.wants_answer && fate.error->code != "link-lost") {
+            meter->add_error(Figure::failed, fate.error->code, now, range.count);
+        }
+    }
+    return receipts_.record_all(flow, ranges, fate, now);
+}
+
 // The error has the client's text, so it goes only where the client itself may send.
 void FlowReceivers::apply(Inflow& flow, const Connection& client,
                           const envelope::Progress::Flow& report, base::Instant now) {
@@ -83,7 +100,7 @@ void FlowReceivers::apply(Inflow& flow, const Connection& client,
             fate.error = envelope::shared_error(std::move(error));
         }
         const std::uint64_t count =
-            receipts_.record_all(flow, share->take(fate.first, fate.end()), fate, now);
+            finish(flow, *share, share->take(fate.first, fate.end()), fate, now);
         if (fate.kind < Fate::Kind::released) {
             share->has_finished = share->has_finished || count > 0;
         } else if (was_recalled) {
@@ -91,8 +108,8 @@ void FlowReceivers::apply(Inflow& flow, const Connection& client,
             review_at_ = now;
         }
     }
-    share->has_finished = receipts_.record_all(flow, share->take_finished(report), {}, now) > 0 ||
-                          share->has_finished;
+    share->has_finished =
+        finish(flow, *share, share->take_finished(report), {}, now) > 0 || share->has_finished;
     flow.used_at = now;
 }
 

@@ -11,6 +11,7 @@
 
 #include <set>
 
+#include "router/calls/service_meters.h"
 #include "router/connections/connection.h"
 #include "router/delivery/receipt_sender.h"
 
@@ -26,8 +27,9 @@ public:
     };
 
     // All of these must outlive this object.
-    FlowReceivers(const Options& options, InflowMap& flows, ReceiptSender& receipts)
-        : options_(options), flows_(flows), receipts_(receipts) {}
+    FlowReceivers(const Options& options, InflowMap& flows, ReceiptSender& receipts,
+                  const RouteTable& table, ServiceMeters& meters)
+        : options_(options), flows_(flows), receipts_(receipts), table_(table), meters_(meters) {}
 
     Share& add_share(Inflow& flow, std::uint64_t client, std::uint32_t part);
     // Call it before the flow is erased.
@@ -57,11 +59,15 @@ private:
         bool has_left_unwatched = false;  // during a restart, so nobody knows how far it has got
     };
 
+    std::uint64_t finish(Inflow& flow, const Share& share, const std::vector<Share::Range>& ranges,
+                         const envelope::Fate& fate, base::Instant now);
     std::vector<Loss> give_up(std::uint64_t client, base::Instant now);
 
     const Options& options_;
     InflowMap& flows_;
     ReceiptSender& receipts_;
+    const RouteTable& table_;
+    ServiceMeters& meters_;
     std::map<std::uint64_t, Receiver> receivers_;  // by client number
     std::vector<Loss> recalled_;                   // since the last review
     base::Instant review_at_ = base::never;

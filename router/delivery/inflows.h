@@ -26,11 +26,12 @@ class Inflows {
 public:
     // All of these must outlive this object.
     Inflows(const Options& options, ConnectionTable& connections, const RouteTable& table,
-            const Availability& availability, ReceiptSender::Send send)
+            const Availability& availability, ServiceMeters& meters, ReceiptSender::Send send)
         : options_(options),
           connections_(connections),
           table_(table),
           availability_(availability),
+          meters_(meters),
           receipts_(
               options, flows_,
               [this](const Inflow& flow, envelope::Receipt& receipt, base::Instant now) {
@@ -107,9 +108,10 @@ private:
     ConnectionTable& connections_;
     const RouteTable& table_;
     const Availability& availability_;
+    ServiceMeters& meters_;
     InflowMap flows_;
     ReceiptSender receipts_;
-    FlowReceivers receivers_{options_, flows_, receipts_};
+    FlowReceivers receivers_{options_, flows_, receipts_, table_, meters_};
     LagWatch lags_{connections_, table_, flows_, receipts_};
     Inflow* latest_ = nullptr;
     Share::Run* latest_run_ = nullptr;  // of the latest call of on_delivering()

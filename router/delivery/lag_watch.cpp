@@ -139,7 +139,7 @@ void LagWatch::recall(Inflow& flow, envelope::FlowNumber from, base::Instant now
             !known->forwarding.flows.has_outcomes || known->is_handed_over) {
             continue;
         }
-        const auto [first, count] = share.unbegun();
+        const auto [first, count, wants_answer] = share.unbegun();
         base::Bytes body;
         envelope::Packer(body)
             .array(2)

@@ -69,6 +69,13 @@ public:
         }
     }
 
+    template <typename Visit>
+    void for_each_stopped(const Visit& visit) const {
+        for (const auto& [key, lane] : stopped_) {
+            visit(std::as_const(*lane));
+        }
+    }
+
 private:
     using Key = std::pair<std::string_view, std::string_view>;  // views into its lane
     enum class Step : std::uint8_t { done, waits, waits_for_room };

@@ -19,7 +19,7 @@ void Share::cut(std::uint64_t first, std::uint64_t end, bool spares_hairpins,
             ++one;
             continue;
         }
-        taken.push_back({from, to - from});
+        taken.push_back({from, to - from, run.wants_answer});
         one->second.count = static_cast<std::uint32_t>(from - run_first);
         one = from == run_first ? open.erase(one) : std::next(one);
         if (to < run_end) {

@@ -20,6 +20,7 @@ struct Share {
     struct Range {
         std::uint64_t first = 0;
         std::uint64_t count = 0;
+        bool wants_answer = false;
     };
 
     std::uint64_t client = 0;  // its number, which outlasts a connection

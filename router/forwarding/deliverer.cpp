@@ -287,8 +287,9 @@ bool Deliverer::drop_for_stalled(const Transit& transit, Connection& to,
             if (!of_.backpressure.empty() && transit.view.destination.ends_with('*')) {
                 of_.backpressure.on_event_queued(to, *service, now);
             }
-            of_.calls.on_delivered(*service, transit.view, transit.view.answer_to(),
-                                   transit.body.size(), now);
+            of_.calls.on_delivered(
+                *service, transit.view, transit.view.answer_to(), transit.body.size(),
+                (header.flags & flag::settles) != 0 && to.forwarding.flows.is_on, now);
         }
         if (!transit.span.empty()) {
             of_.calls.end_span_at_answer(transit, service, now);

@@ -10,6 +10,12 @@ void JobCarrier::send_job(Transit& job, const MachineEntry& machine, TerminalId 
                           base::Instant now) {
     of_.end_wait(job.arrived, now, [&] {
         const Destination to = of_.find(job);
+        if (to.service != nullptr && now > job.arrived) {
+            of_.calls.meters()
+                .of(*to.service)
+                ->figures.add(Figure::queue_microseconds,
+                              Passage::whole_microseconds(now - job.arrived), now);
+        }
         Decision decision = of_.decider(job.view, now).on_the_way(&machine, job.view.destination);
         if (worker != 0) {
             decision.outcome = Decision::Outcome::delivered;

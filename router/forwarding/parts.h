@@ -1,6 +1,7 @@
 // ForwardingParts: the state that the classes of this folder share. Forwarding derives from it.
 #pragma once
 
+#include "router/backpressure/backlogs.h"
 #include "router/delivery/delivery.h"
 #include "router/forwarding/clearance.h"
 #include "router/forwarding/job_outbox.h"
@@ -49,10 +50,10 @@ struct ForwardingParts : RouterParts {
     Refuser refuser{{options, connections, access, calls, availability.machines(), counters,
                      delivery, outlet, std::move(is_reachable)}};
     Backlogs backlogs{options.terminal, connections};
-    Discards discards{options, counters, refuser.record().log(), backlogs, outlet};
-    Delivery delivery{
-        {options, connections, destinations, availability, calls.log(), counters, delivery_outlet},
-        discards};
+    Discards discards{options, counters, refuser.record().log(), routes, calls.meters(), outlet};
+    Delivery delivery{{options, connections, destinations, availability, calls.log(),
+                       calls.meters(), counters, delivery_outlet},
+                      discards};
     OwnServices own_services{*this};
     Clearance clearance{*this};
     Waiting waits{*this};

@@ -230,9 +230,9 @@ inline bool Shortcut::deliver_quickly(Leaving frame, const envelope::EnvelopeVie
         }
         to.service->turn += HasExtras && to.has_policy ? 0 : 1;
         taker.forwarding.work.on_delivered(view, now);
-        of_.calls.on_delivered(*to.service, view,
-                               HasExtras && !view.reply_to.empty() ? view.reply_to : source,
-                               frame.head.size() + frame.rest.size(), now);
+        of_.calls.on_delivered(
+            *to.service, view, HasExtras && !view.reply_to.empty() ? view.reply_to : source,
+            frame.head.size() + frame.rest.size(), is_in_flow && taker.forwarding.flows.is_on, now);
     }
     if (frame.inflow != nullptr) {
         of_.delivery.inflows().admit(*frame.inflow, *arriving_, false, now);
@@ -485,7 +485,7 @@ inline bool Shortcut::continue_inflow(const envelope::Frame& frame, base::Instan
     }
     ++run_.service->turn;
     taker.forwarding.work.on_delivered(plain, now);
-    of_.calls.on_delivered(*run_.service, plain, {}, body.size(), now);
+    of_.calls.on_delivered(*run_.service, plain, {}, body.size(), true, now);
     of_.delivery.inflows().on_delivering_next(*run_.inflow, taker);
     envelope::set_flow_number(run_.head.data(), run_.inflow->next);
     taker.terminal.send_small(run_.header, {}, body, now, nullptr);

@@ -124,8 +124,10 @@ bool RunningJobs::on_answer(Transit& answer, base::Instant now) {
         } else if ((!code.empty() || job->is_query) && is_at_server(table_, *job)) {
             records_.on_server_error({job->worker, job->service},
                                      code.empty() ? WorkerRecords::unjudged_code : code, now);
-        } else if (code != "cancelled") {
+        } else if (code.empty()) {
             records_.on_success({job->worker, job->service}, now);
+        } else if (code != "cancelled") {
+            records_.on_own_error({job->worker, job->service}, now);
         }
     }
     if (job && job->attempt != 0) {

@@ -57,7 +57,16 @@ void WorkerRecords::on_success(const Worker& worker, base::Instant now) {
               .failed = record.failed,
               .unjudged = record.unjudged,
               .last_start = record.last_start,
-              .success_at = now};
+              .success_at = now,
+              .own_errors = record.own_errors};
+}
+
+void WorkerRecords::on_own_error(const Worker& worker, base::Instant now) {
+    const std::uint64_t in_row = of(worker).own_errors_in_row;
+    on_success(worker, now);
+    Record& record = records_[worker];
+    ++record.own_errors;
+    record.own_errors_in_row = in_row + 1;
 }
 
 void WorkerRecords::on_failure(const Worker& worker, bool hangs, base::Instant now) {

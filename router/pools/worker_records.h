@@ -30,12 +30,16 @@ public:
         base::Instant first_failure_at = base::never;  // in that row
         base::Instant success_at = base::never;
         base::Instant trial_at{};  // of the next one
+        // The part of `finished` with an error code of the service's own. These hold back no job.
+        std::uint64_t own_errors = 0;
+        std::uint64_t own_errors_in_row = 0;
     };
 
     // A worker takes over the failures of one that has crashed before it.
     void on_attached(const Worker& worker, base::Instant now);
     void on_start(const Worker& worker, bool is_trial, base::Instant now);
     void on_success(const Worker& worker, base::Instant now);
+    void on_own_error(const Worker& worker, base::Instant now);
     void on_failure(const Worker& worker, bool hangs, base::Instant now);
     // The outcome of a request that says nothing about its server. No caller ever gets this code.
     static constexpr const char* unjudged_code = "http-unjudged";

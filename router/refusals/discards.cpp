@@ -19,13 +19,17 @@ const std::string& lost_destination(const envelope::Discard& discard) {
 }  // namespace
 
 void Discards::report(envelope::Discard discard, const Connection* client, base::Instant now) {
-    Backlogs::Results& results = backlogs_.results_of(discard.service);
+    const auto meter = meters_.find(table_, discard.service);
     if (discard.code == "failed" && !discard.notifies) {  // the handler has had them
-        results.failed += discard.count;
+        if (meter != nullptr && client != nullptr && !client->forwarding.flows.is_on) {
+            meter->add_error(Figure::failed, discard.code, now, discard.count);
+        }
         return;
     }
     counters_.discarded += discard.count;
-    results.discarded += discard.answer_to.empty() ? discard.count : 0;
+    if (meter != nullptr && discard.answer_to.empty()) {
+        meter->discarded += discard.count;
+    }
     if (discard.code != "cancelled") {
         log_.note(discard.code == "bad-data" ? Refusal::bad_envelope : refusal_of(discard.code),
                   lost_destination(discard), discard.source,
@@ -74,11 +78,23 @@ void Discards::notify(std::string_view source, std::string_view destination,
 
 void Discards::count_ended(const std::string& service, std::uint64_t failed, std::uint64_t released,
                            base::Instant now) {
-    backlogs_.results_of(service).discarded += failed + released;
+    if (const auto meter = failed + released > 0 ? meters_.find(table_, service) : nullptr) {
+        meter->discarded += failed + released;
+    }
     counters_.discarded += failed;
     if (failed > 0) {
         log_.note(Refusal::link_lost, service, {}, {},
                   "the program has ended, and may have begun them", now, failed);
+    }
+}
+
+void Discards::count_lost(std::string_view source, const envelope::ErrorFields& error,
+                          bool is_logged, base::Instant now) {
+    if (const auto meter = meters_.find(table_, error.destination)) {
+        meter->add_error(Figure::lost, error.code, now);
+        if (!is_logged) {
+            log_.note(Refusal::link_lost, error.destination, source, {}, error.message, now);
+        }
     }
 }
 

@@ -10,7 +10,6 @@
 #include <deque>
 
 #include "envelope/work.h"
-#include "router/backpressure/backlogs.h"
 #include "router/calls/calls.h"
 #include "router/refusals/refusal_log.h"
 
@@ -19,9 +18,14 @@ namespace jetway::router {
 class Discards {
 public:
     // All of these must outlive this object.
-    Discards(const Options& options, Counters& counters, RefusalLog& log, Backlogs& backlogs,
-             Calls::Outlet& outlet)
-        : options_(options), counters_(counters), log_(log), backlogs_(backlogs), outlet_(outlet) {}
+    Discards(const Options& options, Counters& counters, RefusalLog& log, const RouteTable& table,
+             ServiceMeters& meters, Calls::Outlet& outlet)
+        : options_(options),
+          counters_(counters),
+          log_(log),
+          table_(table),
+          meters_(meters),
+          outlet_(outlet) {}
 
     // `client` is null if this router has discarded them.
     void report(envelope::Discard discard, const Connection* client, base::Instant now);
@@ -32,6 +36,9 @@ public:
     // Counts the messages that a program has taken with it. Their flows tell the senders.
     void count_ended(const std::string& service, std::uint64_t failed, std::uint64_t released,
                      base::Instant now);
+    // Counts a call from this machine whose flow has lost it.
+    void count_lost(std::string_view source, const envelope::ErrorFields& error, bool is_logged,
+                    base::Instant now);
     // For a router that stops: sends as many errors as limits.errors allows in a second.
     void flush(base::Instant now);
 
@@ -50,7 +57,8 @@ private:
     const Options& options_;
     Counters& counters_;
     RefusalLog& log_;
-    Backlogs& backlogs_;
+    const RouteTable& table_;
+    ServiceMeters& meters_;
     Calls::Outlet& outlet_;
     std::deque<Errors> unsent_;
     base::Instant send_at_{};

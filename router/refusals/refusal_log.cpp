@@ -93,7 +93,10 @@ std::vector<base::Report> RefusalLog::take_reports(base::Instant now) {
             others += count;
             continue;
         }
-        reports.push_back({base::Report::Level::info,
+        const bool is_loss =
+            kept->row.code == Refusal::link_lost &&
+            !envelope::reserved_name(envelope::split_address(kept->row.destination).service);
+        reports.push_back({is_loss ? base::Report::Level::warning : base::Report::Level::info,
                            "refused",
                            {{"code", std::string(refusal_code(kept->row.code))},
                             {"count", std::to_string(count)},

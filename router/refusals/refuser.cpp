@@ -5,6 +5,7 @@
 
 #include "base/utf8.h"
 #include "envelope/address.h"
+#include "envelope/cursor.h"
 #include "envelope/packer.h"
 #include "router/calls/envelope_spans.h"
 
@@ -25,6 +26,14 @@ bool takes_errors(std::string_view text) {
     const envelope::Address address = envelope::split_address(text);
     return !text.empty() && !address.everywhere() && address.service != "router" &&
            address.service != "echo";
+}
+
+// It brings nothing, and nobody waits to hear that it has arrived. A streamed call ends with one.
+bool is_empty_answer(const Transit& transit) {
+    const envelope::EnvelopeView& view = transit.view;
+    return !view.in_reply_to.empty() && view.error.empty() && !transit.is_job() &&
+           !transit.delivery.report_to.is_set() &&
+           (view.data.empty() || envelope::Cursor(view.data).read_nil());
 }
 
 }  // namespace
@@ -87,6 +96,11 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, base::Reas
     if (is_job && of_.calls.farm().absorbs(transit, refusal, why.text, now)) {
         return drop(refusal);
     }
+    if (why.cause == base::cause::caller_gone && is_empty_answer(transit)) {
+        ++of_.counters.delivered;
+        ++of_.counters.by_router;
+        return;
+    }
     // If the envelope was taken back from a dead link, it may have arrived. So don't tell the
     // sender that it hasn't.
     if (transit.is_possible_duplicate() && transit.delivery.reruns == 0 &&
@@ -105,7 +119,6 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, base::Reas
         ++from->terminal.counters().refused;
     }
     const envelope::EnvelopeView& view = transit.view;
-    record_.count(view.destination, refusal);
     if (const envelope::Address sender = envelope::split_address(view.source);
         sender.machine == of_.options.machine && sender.service != "router" &&
         sender.service != "echo" && view.error.empty() && !transit.dry() && !is_in_flow &&
@@ -117,7 +130,6 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, base::Reas
                                now);
     }
     if (!transit.dry()) {  // a refused `ping` or `trace` isn't worth a log entry
-        of_.calls.on_refused(view, refusal);
         record_.log().note(refusal, view.destination, view.source,
                            from != nullptr ? std::string_view(from->terminal.name()) : "", why,
                            now);
@@ -126,8 +138,10 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, base::Reas
         view.destination.starts_with("router@") && may_answer(transit, now)) {
         of_.calls.farm().on_forbidden_notice(view, now);
     }
+    const bool counts = !transit.dry() && why.cause != base::cause::caller_gone;
     if (is_in_flow) {
-        return;
+        return counts && !is_passing(refusal, view) ? of_.calls.on_refused(transit, refusal, now)
+                                                    : void();
     }
     envelope::ErrorFields error{
         .code = std::string(refusal_code(refusal)),
@@ -148,6 +162,12 @@ void Refuser::refuse(Transit transit, Refusal refusal, Ground ground, base::Reas
     const RefusalListener::Told told = is_of_flow && !is_job
                                            ? of_.delivery.on_refused(transit, refusal, error, now)
                                            : RefusalListener::Told::nobody;
+    if (told == RefusalListener::Told::not_yet) {
+        return;
+    }
+    if (counts) {
+        of_.calls.on_refused(transit, refusal, now);
+    }
     if (told == RefusalListener::Told::everybody ||
         (told == RefusalListener::Told::sender && goes_to_sender(view, refusal))) {
         return;

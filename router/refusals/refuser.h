@@ -22,7 +22,8 @@ namespace jetway::router {
 // What flows want to know of a refusal. Delivery implements it.
 class RefusalListener {
 public:
-    enum class Told : std::uint8_t { nobody, sender, everybody };
+    // `not_yet`: the first router tries the message again.
+    enum class Told : std::uint8_t { nobody, sender, everybody, not_yet };
 
     virtual ~RefusalListener() = default;
     // True if a flow will repair the loss, or has been told of it.
@@ -52,6 +53,13 @@ public:
     };
     explicit Refuser(Parts parts) : of_(std::move(parts)) {}
 
+    // Another try could pass, so the first router of a flow repeats the call.
+    static bool is_passing(Refusal refusal, const envelope::EnvelopeView& view) {
+        using enum Refusal;
+        return refusal == no_route || refusal == no_instance || refusal == link_lost ||
+               ((refusal == overloaded || refusal == timeout) &&
+                sort_of(view, false) == Sort::message);
+    }
     // Makes an error say that another attempt may have run.
     static void admit_copy(envelope::ErrorFields& error);
     static bool goes_to_sender(const envelope::EnvelopeView& view, Refusal refusal) {

@@ -88,7 +88,7 @@ StreamEnds::Opened StreamEnds::join_caller(const envelope::Ticket& ticket, const
         return log_.note_refused(service, owner, opened.error());
     }
     end->record.is_logged = true;
-    end->record.meter.count_in(log_.meter_of(service));
+    end->record.meter.count_in(log_.meter_of(service), of_.now);
     return end;
 }
 
@@ -499,7 +499,7 @@ bool StreamEnds::accept(StreamEnd& end, streams::Handler& program) {
         return false;
     }
     if (end.use().purpose == Purpose::instance) {
-        end.record.meter.count_in(log_.meter_of(end.use().service));
+        end.record.meter.count_in(log_.meter_of(end.use().service), of_.now);
     }
     return true;
 }

@@ -10,14 +10,13 @@ base::Error StreamLog::note_refused(const std::string& destination, const std::s
 }
 
 std::shared_ptr<ServiceMeter> StreamLog::meter_of(std::string_view destination) {
-    const std::string_view address = envelope::split_port(destination).address;
-    return meters_.find(table_, envelope::split_address(address).service);
+    return meters_.find(table_, envelope::split_port(destination).address);
 }
 
 void StreamLog::meter_refused(std::string_view destination) {
     if (const std::shared_ptr<ServiceMeter> meter = meter_of(destination)) {
-        ++meter->connections;
-        ++meter->refused;
+        meter->figures.add(Figure::connections, 1, now_);
+        meter->add_error(Figure::refused, "refused", now_);
     }
 }
 

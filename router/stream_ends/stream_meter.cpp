@@ -24,10 +24,10 @@ std::string StreamMeter::begin_span(Tracer& tracer, const StreamUse& use,
     return ids.own.text();
 }
 
-void StreamMeter::count_in(std::shared_ptr<ServiceMeter> service) {
+void StreamMeter::count_in(std::shared_ptr<ServiceMeter> service, base::Instant now) {
     service_ = std::move(service);
     if (service_ != nullptr) {
-        ++service_->connections;
+        service_->figures.add(Figure::connections, 1, now);
         ++service_->open_connections;
     }
 }
@@ -43,25 +43,27 @@ StreamMeter::Seen StreamMeter::on_bytes(bool is_from_caller, base::ByteView byte
     if (watch_ && is_from_caller) {
         watch_->on_request_bytes(now);
     }
-    return watch_ && !is_from_caller
-               ? count(watch_->on_response_bytes(bytes), &ServiceMeter::failed, now)
-               : std::nullopt;
+    return watch_ && !is_from_caller ? count(watch_->on_response_bytes(bytes), Figure::failed, now)
+                                     : std::nullopt;
 }
 
 StreamMeter::Seen StreamMeter::on_end(bool is_of_caller, base::Instant now) {
     if (!watch_) {
         return std::nullopt;
     }
-    return is_of_caller ? count(watch_->on_caller_end(now), &ServiceMeter::timed_out, now)
-                        : count(watch_->on_server_end(), &ServiceMeter::failed, now);
+    return is_of_caller ? count(watch_->on_caller_end(now), Figure::timed_out, now)
+                        : count(watch_->on_server_end(), Figure::failed, now);
 }
 
-StreamMeter::Seen StreamMeter::count(Seen seen, std::uint64_t ServiceMeter::*failures,
-                                     base::Instant now) {
+StreamMeter::Seen StreamMeter::count(Seen seen, Figure failure, base::Instant now) {
     if (seen && service_ != nullptr) {
-        ++service_->requests;
-        service_->add_response_time(now - seen->began);
-        (*service_).*failures += seen->is_good ? 0U : 1U;
+        ++service_->delivered;
+        service_->add_response_time(seen->began, now);
+        if (seen->is_good) {
+            service_->figures.add(Figure::handled, 1, now);
+        } else {
+            service_->add_error(failure, failure == Figure::failed ? "failed" : "timeout", now);
+        }
     }
     return seen;
 }
@@ -80,8 +82,8 @@ void StreamMeter::finish(Tracer& tracer, const StreamUse& use, const base::Error
     if (service_ != nullptr) {
         --service_->open_connections;
         if (watch_ && watch_->awaits_response()) {  // the caller has given up
-            ++service_->requests;
-            ++service_->timed_out;
+            ++service_->delivered;
+            service_->add_error(Figure::timed_out, "timeout", now);
         }
     }
     *this = {};

@@ -23,7 +23,7 @@ public:
     void watch_http(base::Duration timeout) { watch_.emplace(timeout); }
     bool watches_http() const { return watch_.has_value(); }
     // At the server's end: from now on, the stream counts in the metrics of its service.
-    void count_in(std::shared_ptr<ServiceMeter> service);
+    void count_in(std::shared_ptr<ServiceMeter> service, base::Instant now);
 
     // Both tell how an HTTP request has ended, if one has.
     Seen on_bytes(bool is_from_caller, base::ByteView bytes, base::Instant now);
@@ -37,7 +37,7 @@ public:
     bool awaits_response() const { return watch_ && watch_->awaits_response(); }
 
 private:
-    Seen count(Seen seen, std::uint64_t ServiceMeter::*failures, base::Instant now);
+    Seen count(Seen seen, Figure failure, base::Instant now);
 
     std::shared_ptr<ServiceMeter> service_;
     std::optional<services::HttpWatch> watch_;

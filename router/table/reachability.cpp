@@ -239,6 +239,35 @@ std::vector<std::string_view> Reachability::absent_with(std::string_view service
     return absent;
 }
 
+std::map<std::string, Reachability::Absent, std::less<>> Reachability::absent(
+    base::Instant now) const {
+    std::map<std::string, Absent, std::less<>> all;
+    for (const auto& [name, machine] : machines_) {
+        if (machine.catalog != nullptr || machine.is_ephemeral ||
+            now - machine.since >= absent_ttl ||
+            (machine.state != State::unreachable && machine.state != State::stopped)) {
+            continue;
+        }
+        Absent& one = all[name] = {machine.state, machine.since, {}, machine.roles};
+        for (const std::string& service : machine.departures) {
+            if (const auto found = departed_.find(service);
+                found != departed_.end() && found->second.service == service &&
+                std::ranges::count(found->second.machines, name) > 0 &&
+                std::ranges::count(one.services, service) == 0) {
+                one.services.push_back(service);
+            }
+        }
+    }
+    return all;
+}
+
+void Reachability::on_roles_known(const std::string& name, const std::vector<std::string>& roles) {
+    if (const auto found = machines_.find(name);
+        found != machines_.end() && found->second.catalog != nullptr) {
+        found->second.roles = roles;
+    }
+}
+
 Reachability::Machine* Reachability::find_or_add(const std::string& machine, base::Instant now) {
     prune(now);
     return machines_.size() < entries_max || machines_.contains(machine) ? &machines_[machine]

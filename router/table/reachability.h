@@ -34,6 +34,7 @@ public:
     void on_changed(const std::string& machine,
                     const std::optional<gossip::Gossip::MachineView>& view, base::Instant now);
     void on_revoked(const std::string& machine, base::Instant now);
+    void on_roles_known(const std::string& machine, const std::vector<std::string>& roles);
     State state_of(std::string_view machine) const;
     bool is_ephemeral(std::string_view machine) const;
     // Returns when an ephemeral machine has stopped, and base::never for all other machines.
@@ -62,6 +63,14 @@ public:
     const std::map<std::string, Departed, std::less<>>& departed() const { return departed_; }
     // The members that offered the service when they lost their routes, and may come back.
     std::vector<std::string_view> absent_with(std::string_view service) const;
+    // The permanent machines that have lost their routes within a day, with what they had then.
+    struct Absent {
+        State state = State::unknown;
+        base::Instant since{};
+        std::vector<std::string> services{};
+        std::vector<std::string> roles{};
+    };
+    std::map<std::string, Absent, std::less<>> absent(base::Instant now) const;
     // Returns when `machine` became unreachable. Without a machine, it returns the latest such time
     // among the absent machines that offered the service.
     std::optional<base::Instant> unreachable_since(std::string_view service,
@@ -100,6 +109,7 @@ private:
             base::never;  // when it lost its route; never after a sweep has returned it
         bool is_ephemeral = false;
         base::Instant returned_at{};  // the last time
+        std::vector<std::string> roles{};  // when it lost its route; only for people to read
     };
 
     Machine* find_or_add(const std::string& machine, base::Instant now);

@@ -1,6 +1,7 @@
 #include "router/topics/publications.h"
 
 #include "base/random.h"
+#include "base/spelling.h"
 #include "envelope/address.h"
 #include "envelope/packer.h"
 #include "router/topics/feed_records.h"
@@ -422,9 +423,10 @@ KeyReport Publications::report_keys(std::string_view name, std::string_view part
         return report;
     }
     const auto& values = found->second.store->values.all();
+    const std::string wanted = base::lower_case(part);
     for (const Values::Value& value : values) {
         const Message& message = *value.message;
-        if (message.topic().find(part) == std::string_view::npos) {
+        if (base::lower_case(message.topic()).find(wanted) == std::string::npos) {
             continue;
         }
         if (report.keys.size() < count_max) {

@@ -196,7 +196,7 @@ void Client::call_what_is_due() {
         callback();
     }
     while (core_->services.has_job(detail::Runner::any)) {
-        const detail::Job job = core_->services.inbox().take(detail::Runner::any);
+        const detail::Job job = core_->services.inbox().take(detail::Runner::any, core_->now());
         const std::optional<JetwayError> late = job.why_not_start();
         base::Result<EnvelopeView> view = late ? error_from(*late) : view_of(job.incoming);
         if (const detail::Time deadline = job.incoming.envelope.cancellation.deadline();
@@ -498,7 +498,7 @@ void Client::refuse(std::uint64_t job, const base::Error& why) {
 }
 
 void Client::skip(std::uint64_t job) {
-    core_->services.skip(job);
+    core_->services.skip(job, core_->now());
     wake();
 }
 

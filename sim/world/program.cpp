@@ -270,7 +270,8 @@ void Program::flush() {
 
 void Program::begin_jobs() {
     while (core_->services.has_job(detail::Runner::any)) {
-        const detail::Job taken = core_->services.inbox().take(detail::Runner::any);
+        const detail::Job taken =
+            core_->services.inbox().take(detail::Runner::any, time_of(world_.now()));
         const Envelope& envelope = taken.incoming.envelope;
         const bool is_answer = !envelope.in_reply_to.is_nil();
         const Job job{

@@ -31,7 +31,7 @@ LEFT_TO_CI = [
     *files("e2e/names", "dns_messages"),
     *files("e2e/topics", "topic_access topic_restarts"),
     *files("ninep", "ctl replicas"),
-    *files("programs", "http_rules ingress pipeline programs resolvers restarts sites web_page"),
+    *files("programs", "http_rules incidents ingress pipeline programs resolvers restarts sites web_page"),
     *files("faults", "agent_stops bad_wire crowd direct_nat discovery farm_outages outages outbox_disk"),
     *files("clients", "cpp install js restarts runtimes types"),
     "conformance of blocking Python, *",

@@ -84,7 +84,7 @@ TEST_CASE_FIXTURE(InFlows,
     receive_message("client-9", "client-5@a");
     for (const char* reply_to : {"printer", "client-5@a"}) {
         receive_message("stage", reply_to);
-        services.inbox().take(Runner::main);
+        services.inbox().take(Runner::main, now);
     }
     receive_message("stage", "printer");
     services.close(now, 0s);
@@ -106,7 +106,7 @@ TEST_CASE_FIXTURE(InFlows, "the error that replaces a too large answer names its
     receive_message("stage", "printer");
     Call answer;
     pack_fields(answer, {}, nullptr, Bytes(2000));
-    services.answer(services.inbox().take(Runner::main).number, std::move(answer), now);
+    services.answer(services.inbox().take(Runner::main, now).number, std::move(answer), now);
     const Value error = written(FrameKind::envelope).at(0);
     CHECK(error["error"]["code"] == "failed");
     CHECK(error["jetway:answers"] == Value::Array{"flow", 1});

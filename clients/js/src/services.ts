@@ -216,6 +216,9 @@ export class Services {
       return false;
     }
     --job.at.running;
+    ++job.at.timed;
+    job.at.queueTime += job.since - job.arrivedAt;
+    job.at.handlerTime += now - job.since;
     const unreceived = answer.error !== undefined && isOneWay(job.arrived) ? answer.error : undefined;
     if (unreceived?.code === "bad-data") {
       this.discard(job.arrived, { code: unreceived.code, message: unreceived.message }, now, job.at, job.arrivedAt);

@@ -55,7 +55,7 @@ class Service:
     """A name that this client serves."""
 
     __slots__ = ("name", "entry", "concurrency", "handler", "waiting", "running", "attached", "was_attached",
-                 "refusal", "call", "maps")
+                 "refusal", "call", "maps", "timed", "queue_time", "handler_time")
 
     def __init__(self, name: str, entry: dict[str, Any], concurrency: int, handler: Any, call: Call) -> None:
         self.name = name
@@ -69,6 +69,8 @@ class Service:
         self.refusal: JetwayError | None = None
         self.call: Call | None = call  # until the router has the name for the first time
         self.maps: Any = None           # what `jetway.map_worker` remembers between calls
+        self.timed = 0                  # jobs that have ended since the last BACKLOG, and their seconds
+        self.queue_time = self.handler_time = 0.0
 
 
 class Job:

@@ -188,6 +188,11 @@ class Services:
         *finished, last = service.waiting.pop_many(count)
         self.inbox += service.waiting.size
         self.handled += count
+        service.timed += count
+        service.queue_time += job.since - job.arrived
+        if finished:  # they have begun at even intervals, for all that is known
+            service.queue_time += len(finished) * (job.since + now - finished[0].arrived - finished[-1].arrived) / 2
+        service.handler_time += now - job.since
         del service.running[job]
         service.running[last], last.since = None, now
         if job.place is not None:
@@ -239,6 +244,9 @@ class Services:
             return False
         del service.running[job]
         self.working -= 1
+        service.timed += 1
+        service.queue_time += job.since - job.arrived
+        service.handler_time += now - job.since
         if error is not None and is_one_way(job.envelope):
             self._connection.discards.add(service.name, "", "failed", "", False)
         has_no_stream = error is not None and hasattr(job.envelope, "_ticket") and not hasattr(job.envelope, "_parts")
@@ -364,9 +372,16 @@ class Services:
     def send_backlog(self, now: float) -> None:
         self.start_all(now)  # a caller may have stalled
         self.is_deep = self.is_deep or bool(self.inbox and self._calls.count)
-        services = [{"name": one.name, "count": len(one.waiting) + len(one.running), "bytes": one.waiting.size}
+        services = [{"name": one.name, "count": len(one.waiting) + len(one.running), "bytes": one.waiting.size,
+                     "oldestMs": max(0, int(1e3 * (now - next(iter(one.waiting)).arrived))) if one.waiting else 0}
                     for one in self.by_name.values() if one.waiting or one.running]
-        self._connection.queue_frame(BACKLOG, {"services": services, "deep": self.is_deep})
+        times = []
+        for one in self.by_name.values():
+            if one.timed:
+                times.append({"name": one.name, "count": one.timed, "queueUs": max(0, int(1e6 * one.queue_time)),
+                              "handlerUs": max(0, int(1e6 * one.handler_time))})
+                one.timed, one.queue_time, one.handler_time = 0, 0.0, 0.0
+        self._connection.queue_frame(BACKLOG, {"services": services, "times": times, "deep": self.is_deep})
 
     def progress(self, now: float) -> Progress:
         return Progress(self.by_name.values(), self._calls.unwritten(), now)

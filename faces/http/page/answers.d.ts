@@ -5,15 +5,29 @@ interface Histogram {
   counts: number[];
 }
 
-interface ServiceMetrics {
-  name: string;
-  requests: number;
-  errors: { failed: number; timeout: number; refused: number };
-  responseTime: Histogram;
-  connections: number;
-  openConnections: number;
-  bytesIn: number;
-  bytesOut: number;
+// A router of 0.6.0 has only the fields that aren't optional.
+interface Outcomes {
+    handled?: number;
+    errors: {failed: number; timeout: number; refused: number; lost?: number};
+    connections: number;
+    timed?: number;
+    queueMicroseconds?: number;
+    handlerMicroseconds?: number;
+}
+
+interface ServiceMetrics extends Outcomes {
+    name: string;
+    requests: number;
+    recent?: Outcomes;
+    waiting?: number;
+    running?: number;
+    oldestWaitingMs?: number;
+    lastError?: string;
+    lastErrorMs?: number|null;
+    responseTime: Histogram;
+    openConnections: number;
+    bytesIn: number;
+    bytesOut: number;
 }
 
 interface LinkReport {
@@ -106,11 +120,8 @@ interface WorkerReport {
   oldestJobMs: number;
   finished?: number;
   failed?: number;
-  failuresInRow?: number;
-  hung?: number;
-  failedTrial?: boolean;
-  failingMs?: number;
-  lastSuccessMs?: number;
+  program?: string;
+  pid?: number|null;
 }
 
 interface TopicQueue {
@@ -136,9 +147,8 @@ interface Finding {
   machineId: string;
   what: string;
   look: string;
-  // Only for ephemeral members.
-  pattern?: string;
-  kind?: string;
+  kind: string;
+  worker?: string;
 }
 
 interface Answers {
@@ -158,14 +168,18 @@ interface Answers {
   services: { services: Instance[] };
   events: { events: RouterEvent[]; next: number };
   policy: { services: { policy: string }[] };
-  doctor: { machines: unknown[]; findings: Finding[] };
+  doctor: {machines: {reachable: boolean}[]; findings: Finding[]};
   graph: {
-    machineId: string;
-    machines: { machineId: string; reachable: boolean; roles?: string[]; pattern?: string; silent?: boolean }[];
-    cutOff: { machines: string[] }[];
-    missing: { machineId: string; services: string[] }[];
-    revoked: string[];
-    ways: { machineId: string; neighbour: string; cost: number }[];
+      machineId: string; machines: {
+          machineId: string; reachable: boolean;
+          roles?: string[];
+          pattern?: string;
+          silent?: boolean
+      }[];
+      cutOff: {machines: string[]}[];
+      missing: {machineId: string; services: string[]; roles?: string[]}[];
+      revoked: string[];
+      ways: {machineId: string; neighbour: string; cost: number}[];
   };
   routes: {
     routes: {

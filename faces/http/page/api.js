@@ -37,7 +37,7 @@ export async function ask(name, args = {}, timeoutMs = 6000) {
 
 /**
  * @template Value
- * @typedef {{value?: Value, at: number, error?: string, due: number, usedAt: number}} Live
+ * @typedef {{value?: Value, at: number, error?: string, due: number, usedAt: number, seen: string}} Live
  */
 
 /** What a view shows is loaded again and again, for as long as the view asks for it. */
@@ -54,26 +54,36 @@ export class LiveAnswers {
   /**
    * @template {object} Value
    * @param {string} key @param {number} intervalMs @param {() => Promise<Value & {pauseMs?: number}>} load
+   * @param {string} seen while this differs from what it was at the last load, the interval is a fifth
    * @returns {Live<Value>}
    */
-  get(key, intervalMs, load) {
-    const now = Date.now();
-    const live = /** @type {Live<Value>} */ (this.#all.get(key) ?? { at: 0, due: 0, usedAt: now });
-    live.usedAt = now;
-    this.#all.set(key, live);
-    for (const [other, { usedAt }] of this.#all) {
-      if (now - usedAt > UNUSED_MS) this.#all.delete(other);
-    }
-    if (now >= live.due) {
-      live.due = Infinity;
-      load()
-        .then((value) => {
-          const at = Date.now();
-          Object.assign(live, { value, at, error: undefined, due: at + Math.max(intervalMs, value.pauseMs ?? 0) });
-        })
-        .catch((error) => Object.assign(live, { error: error.message, due: Date.now() + 2000 }))
-        .finally(this.#onChange);
-    }
-    return live;
+  get(key, intervalMs, load, seen = '') {
+      const now = Date.now();
+      const live =
+          /** @type {Live<Value>} */ (this.#all.get(key) ?? {at: 0, due: 0, usedAt: now, seen});
+      live.usedAt = now;
+      this.#all.set(key, live);
+      for (const [other, {usedAt}] of this.#all) {
+          if (now - usedAt > UNUSED_MS)
+              this.#all.delete(other);
+      }
+      const isEarly = seen !== live.seen && live.due !== Infinity && live.error === undefined &&
+          now >= live.at + intervalMs / 5;
+      if (now >= live.due || isEarly) {
+          Object.assign(live, {due: Infinity, seen});
+          load()
+              .then((value) => {
+                  const at = Date.now();
+                  Object.assign(live, {
+                      value,
+                      at,
+                      error: undefined,
+                      due: at + Math.max(intervalMs, value.pauseMs ?? 0)
+                  });
+              })
+              .catch((error) => Object.assign(live, {error: error.message, due: Date.now() + 2000}))
+              .finally(this.#onChange);
+      }
+      return live;
   }
 }

@@ -71,7 +71,8 @@ function show() {
   const known = VIEWS.get(place.view);
   if (place.view !== "events") events.follow("", "");
   pools.isFollowed = ["", "services", "service"].includes(place.view);
-  pools.sample(mesh);
+  if (mesh.problem === '')
+      pools.sample(mesh);
   /** @type {import("./widgets.js").View} */
   const view =
     mesh.home === ""
@@ -86,7 +87,11 @@ function show() {
   render(byId("connection"), connection());
   render(byId("legend"), legend(view.marks ?? {}));
   render(panel, h("div", { "data-key": [place.view, ...place.names].join("/") }, view.content));
-  graph.show(grouped, groupedLinks(grouped, links), groupedMarks(mesh, view.marks ?? {}));
+  document.body.classList.toggle('text-first', !['', 'path'].includes(place.view));
+  const drawn = mesh.problem === '' ?
+      links :
+      links.map((link) => ({...link, state: /** @type {const} */ ('stale')}));
+  graph.show(grouped, groupedLinks(grouped, drawn), groupedMarks(mesh, view.marks ?? {}));
   showDelayMs = Math.min(1000, 150 + 10 * (performance.now() - began));
 }
 

@@ -39,6 +39,8 @@ export class Machine {
     this.failures = 0;
   }
 
+  get hasRates() { return this.#samples.length > 1; }
+
   /** How much a counter grows in a second. @param {(statistics: Statistics) => number} counter */
   rate(counter) {
     const [first, last] = [this.#samples[0], this.statistics];

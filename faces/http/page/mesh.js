@@ -31,7 +31,7 @@ export class Mesh {
   #announced = [];
   /** @type {Answers["graph"]["missing"]} */
   #missing = [];
-  /** @type {Instance[]} Those that routers announce, and those that went with a missing member. */
+  /** @type {Instance[]} Those that routers announce, and those that went with a missing machine. */
   instances = [];
 
   #ephemeralCount = 0;
@@ -66,6 +66,8 @@ export class Mesh {
     for (const { machineId, roles = [], pattern = "" } of graph.machines) {
       Object.assign(this.machine(machineId), { roles, pattern });
     }
+    for (const {machineId, roles} of graph.missing)
+        this.machine(machineId).roles = roles ?? this.machine(machineId).roles;
     for (const machine of this.machines.values()) {
       machine.isReachable = reachable.has(machine.name);
       const hasLeft = machine.pattern !== "" && !machine.isReachable;
@@ -87,18 +89,29 @@ export class Mesh {
     this.instances = [...announced.filter(({ machineId }) => !missing.has(machineId)), ...lost];
   }
 
-  /** @param {Machine} machine @returns {State} */
+  /** While the page is disconnected, this is the last known state. @param {Machine} machine @returns {State} */
   stateOf(machine) {
-    if (this.problem !== "") return "stale";
-    if (!machine.isReachable) return "down";
-    // In a large farm, the page can fall behind with its questions. That is no fault of a machine.
-    if (machine.heardAt > 0 && machine.failures < 2) return "up";
-    return Date.now() - machine.heardAt < 1.5 * this.intervalMsOf(machine) + 2500 ? "up" : "stale";
+      if (!machine.isReachable)
+          return 'down';
+      // In a large farm, the page can fall behind with its questions. That is no fault of a machine.
+      if (machine.heardAt > 0 && machine.failures < 2)
+          return 'up';
+      const now = this.machines.get(this.home)?.heardAt ?? Date.now();
+      return now - machine.heardAt < 1.5 * this.intervalMsOf(machine) + 2500 ? 'up' : 'stale';
   }
+
+  /** What the graph and the badges show. @param {Machine} machine @returns {State} */
+  shownState(machine) { return this.problem === '' ? this.stateOf(machine) : 'stale'; }
 
   /** Machines whose statistics are fresh. */
   get answering() {
     return [...this.machines.values()].filter((machine) => this.stateOf(machine) === "up");
+  }
+
+  /** The names of the others. */
+  get silent() {
+      return this.sortedMachines.filter((machine) => this.stateOf(machine) !== 'up')
+          .map(({name}) => name);
   }
 
   /** @returns {Link[]} */

@@ -1,6 +1,7 @@
 // The parts of the services' views that show worker pools.
 
 import { h } from "./dom.js";
+import {diagnosis} from './findings.js';
 import * as format from "./format.js";
 import { groupedRows } from "./groups.js";
 import * as ui from "./widgets.js";
@@ -12,6 +13,13 @@ import * as ui from "./widgets.js";
 const slotsText = ({ busy, slots }) => (slots === 0 ? String(busy) : `${busy} of ${slots}`);
 /** @param {{waiting: number, oldestWaitingMs: number}} row */
 const oldestWaiting = ({ waiting, oldestWaitingMs }) => (waiting > 0 ? format.age(oldestWaitingMs) : "–");
+
+/** @param {Worker} worker */
+const workerText =
+    ({host, program, pid, terminal, version}) => [host, program || (host ? '' : terminal),
+                                                  pid && `pid ${pid}`, version]
+                                                     .filter(Boolean)
+                                                     .join(', ');
 
 /** @param {Context} context */
 function missingNotes({ mesh, pools }) {
@@ -78,42 +86,70 @@ export function workSection(context, pools) {
 
 /** The queue and the workers of one pool. @param {Context} context @param {Pool} pool */
 export function poolSections(context, pool) {
-  const rank = (/** @type {Worker} */ { isBroken, state }) => (isBroken ? 0 : state === "up" ? 2 : 1);
-  const filter = context.place.query.get("q") ?? "";
-  const workers = pool.workers
-    .filter(({ host, machineId }) => `${host} ${machineId}`.toLowerCase().includes(filter.toLowerCase()))
-    .sort((a, b) => rank(a) - rank(b) || (b.failed ?? 0) - (a.failed ?? 0) || format.byName(a.host, b.host));
-  return [
-    ui.section(
-      "Queue",
-      ui.tiles([
-        ["Jobs waiting", pool.waiting, pool.waiting > 0 && pool.slots === 0],
-        ["Oldest waiting", oldestWaiting(pool)],
-        ["Busy slots", slotsText(pool)],
-        ["Expected wait", pool.rate > 0 ? format.age((1000 * pool.waiting) / pool.rate) : "–"],
-      ]),
-      plots(context.pools.history.get(context.place.names[0]) ?? []),
-      missingNotes(context),
-      pool.queues.length > 0 &&
-        ui.table(["Waiting at", "#Jobs", "#Size", "#Oldest"], pool.queues, (queue) => [
-          ui.machineLink(queue.machineId),
-          queue.waiting,
-          format.bytes(queue.waitingBytes),
-          oldestWaiting(queue),
-        ]),
-    ),
-    ui.section(
-      "Workers",
-      pool.workers.length > 10 && ui.form(ui.textField("Filter", "q", filter, { type: "search" })),
-      ui.table(["Worker", "State", "#Busy slots", "#Failed"], workers, (worker) => [
-        [
-          ui.machineLink(worker.machineId),
-          h("div", { class: "reason" }, [worker.host || worker.terminal, worker.version].filter(Boolean).join(", ")),
-        ],
-        worker.isBroken ? ui.badge("error", "broken") : ui.badge(worker.state),
-        [slotsText(worker), worker.busy > 0 && h("div", { class: "reason" }, `oldest ${format.age(worker.oldestJobMs)}`)],
-        worker.failed === undefined ? "–" : `${worker.failed} of ${worker.failed + (worker.finished ?? 0)}`,
-      ]),
-    ),
-  ];
+    const findings = diagnosis(context).value?.findings ?? [];
+    const isBroken = (/** @type {Worker} */ {machineId, service, terminal}) => findings.some(
+        (one) => one.severity !== 'note' && one.machineId === machineId &&
+            one.worker === `${service} ${terminal}`);
+    const rank = (/** @type {Worker} */ worker) =>
+        (isBroken(worker)          ? 0 :
+             worker.state === 'up' ? 2 :
+                                     1);
+    const filter = context.place.query.get('q') ?? '';
+    const workers =
+        pool.workers
+            .filter(
+                ({host, machineId, program}) =>
+                    `${host} ${machineId} ${program}`.toLowerCase().includes(filter.toLowerCase()))
+            .sort(
+                (a, b) => rank(a) - rank(b) || (b.failed ?? 0) - (a.failed ?? 0) ||
+                    format.byName(a.host, b.host));
+    return [
+        ui.section(
+            'Queue',
+            ui.tiles([
+                ['Jobs waiting', pool.waiting, pool.waiting > 0 && pool.slots === 0],
+                ['Oldest waiting', oldestWaiting(pool)],
+                ['Busy slots', slotsText(pool)],
+                [
+                    'Expected wait',
+                    pool.rate > 0 ? format.age((1000 * pool.waiting) / pool.rate) : '–'
+                ],
+            ]),
+            plots(context.pools.history.get(context.place.names[0]) ?? []),
+            missingNotes(context),
+            pool.queues.length > 0 &&
+                ui.table(
+                    ['Waiting at', '#Jobs', '#Size', '#Oldest'], pool.queues,
+                    (queue) =>
+                        [ui.machineLink(queue.machineId),
+                         queue.waiting,
+                         format.bytes(queue.waitingBytes),
+                         oldestWaiting(queue),
+    ]),
+            ),
+        ui.section(
+            'Workers',
+            pool.workers.length > 10 &&
+                ui.form(ui.textField('Filter', 'q', filter, {type: 'search'})),
+            ui.table(
+                ['Worker', 'State', '#Busy slots', '#Failed'], workers,
+                (worker) => [
+                    [
+                        ui.machineLink(worker.machineId),
+                        h('div', {class: 'reason'}, workerText(worker)),
+                    ],
+                    isBroken(worker) ? ui.badge('error', 'broken') : ui.badge(worker.state),
+                    [
+                        slotsText(worker),
+                        worker.busy > 0 &&
+                            h('div', {class: 'reason'}, `oldest ${format.age(worker.oldestJobMs)}`)
+                    ],
+                    worker.failed === undefined ?
+                        '–' :
+                        h('span', {class: worker.failed > 0 && 'bad'},
+                          `${worker.failed} of ${worker.failed + (worker.finished ?? 0)}`),
+    ],
+                'No worker is attached.'),
+            ),
+    ];
 }

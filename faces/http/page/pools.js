@@ -1,6 +1,6 @@
 // The worker pools of all routers, added up. They are read only while a view shows them.
 
-import { ask } from "./api.js";
+import {ask, Refusal} from './api.js';
 import { byName } from "./format.js";
 
 /** @import { Machine } from "./machine.js" */
@@ -9,7 +9,7 @@ import { byName } from "./format.js";
 /**
  * @typedef {{waiting: number, waitingBytes: number, oldestWaitingMs: number, slots: number, busy: number,
  *   queues: (PoolReport & {machineId: string})[], workers: Worker[], rate: number}} Pool
- * @typedef {WorkerReport & {machineId: string, host: string, isBroken: boolean}} Worker
+ * @typedef {WorkerReport & {machineId: string, host: string}} Worker
  * @typedef {{at: number, waiting: number, rate: number}} Sample
  */
 
@@ -45,12 +45,16 @@ export class Pools {
   }
 
   /** Jobs per second. @param {Machine} machine @param {WorkerReport} worker */
-  #rateOf(machine, { service, terminal, finished = 0 }) {
-    const recent = this.#recent.get(machine) ?? [];
-    if (recent.length < 2) return 0;
-    const before = recent[0].workers.find((one) => one.service === service && one.terminal === terminal);
-    const time = Math.max(1000, recent[recent.length - 1].at - recent[0].at);
-    return (1000 * Math.max(0, finished - (before?.finished ?? 0))) / time;
+  #rateOf(machine, {service, terminal, finished = 0, failed = 0}) {
+      const recent = this.#recent.get(machine) ?? [];
+      if (recent.length < 2)
+          return 0;
+      const before =
+          recent[0].workers.find((one) => one.service === service && one.terminal === terminal);
+      const time = Math.max(1000, recent[recent.length - 1].at - recent[0].at);
+      return (1000 *
+              Math.max(0, finished + failed - (before?.finished ?? 0) - (before?.failed ?? 0))) /
+          time;
   }
 
   /**
@@ -68,8 +72,9 @@ export class Pools {
       const recent = [...(this.#recent.get(machine) ?? []), { at: Date.now(), workers: answer.workers }];
       while (recent.length > 2 && recent[1].at < Date.now() - RATE_MS) recent.shift();
       this.#recent.set(machine, recent);
-    } catch {
-      answers.delete(machine.name);
+    } catch (error) {
+        if (error instanceof Refusal)
+            answers.delete(machine.name);
     }
   }
 
@@ -92,11 +97,10 @@ export class Pools {
       }
       for (const worker of answer?.workers ?? []) {
         const pool = pools.get(worker.service) ?? emptyPool();
-        pool.workers.push({ ...worker, machineId, host: answer?.agent?.host ?? "", isBroken: false });
+        pool.workers.push({...worker, machineId, host: answer?.agent?.host ?? ''});
         pool.rate += this.#rateOf(machine, worker);
       }
     }
-    for (const { workers } of pools.values()) markBroken(workers);
     return pools;
   }
 
@@ -111,13 +115,4 @@ export class Pools {
 /** @returns {Pool} */
 function emptyPool() {
   return { waiting: 0, waitingBytes: 0, oldestWaitingMs: 0, slots: 0, busy: 0, queues: [], workers: [], rate: 0 };
-}
-
-/** A worker is broken if it hangs, or fails while others succeed. @param {Worker[]} workers */
-function markBroken(workers) {
-  const successful = workers.filter(({ finished, failuresInRow }) => finished && !failuresInRow);
-  const lastSuccessMs = Math.min(...successful.map((one) => one.lastSuccessMs ?? Infinity));
-  for (const one of workers) {
-    one.isBroken = Boolean(one.hung || (one.failedTrial && lastSuccessMs < (one.failingMs ?? 0)));
-  }
 }

@@ -3,6 +3,8 @@
 /** @import { Mesh } from "./mesh.js" */
 /** @import { Machine } from "./machine.js" */
 
+const KEY_WINDOW_MS = 10_000;
+
 /** Rates are per second. Each message counts once, where it is published. */
 export class TopicLoad {
   messages = 0;
@@ -44,3 +46,42 @@ export function topicLoadsOf(mesh) {
 /** The bytes that all machines publish in a second. @param {Mesh} mesh */
 export const topicTraffic = (mesh) =>
   mesh.answering.reduce((sum, machine) => sum + machine.rate(({ topics }) => topics?.publishedBytes ?? 0), 0);
+
+/** `*` stands for one part of a topic, and a last `**` for any number. @param {string} filter @param {string} topic */
+export function matches(filter, topic) {
+    const [wanted, parts] = [filter.split('/'), topic.split('/')];
+    const hasRest = wanted.at(-1) === '**';
+    const fits = hasRest ? parts.length >= wanted.length - 1 : parts.length === wanted.length;
+    return fits && wanted.every((part, i) => part === '*' || part === '**' || part === parts[i]);
+}
+
+/** The rates of single keys, from the counts in the answers of the last seconds. */
+export class KeyRates {
+    /** @type {Map<string, {at: number, messages: number}[]>} */
+    #samples = new Map();
+
+    /** @template {Answers["topics"]} Answer @param {Answer} answer */
+    note(answer) {
+        const at = Date.now();
+        for (const [key, samples] of this.#samples)
+            if (at - samples[samples.length - 1].at > KEY_WINDOW_MS)
+                this.#samples.delete(key);
+        for (const {topic, messages} of answer.keys ?? []) {
+            const key = `${answer.machineId} ${topic}`;
+            const kept =
+                (this.#samples.get(key) ??
+                 []).filter((one) => at - one.at <= KEY_WINDOW_MS && one.messages <= messages);
+            this.#samples.set(key, [...kept, {at, messages}]);
+        }
+        return answer;
+    }
+
+    /** Undefined until two answers have had the key. @param {string} machine @param {string} topic */
+    of(machine, topic) {
+        const samples = this.#samples.get(`${machine} ${topic}`) ?? [];
+        const [first, last] = [samples[0], samples.at(-1)];
+        return last !== undefined && last.at - first.at >= 500 ?
+            (1000 * (last.messages - first.messages)) / (last.at - first.at) :
+            undefined;
+    }
+}

@@ -286,7 +286,8 @@ TEST_SUITE("sim.backpressure") {
         CHECK(mesh.errors == decltype(mesh.errors){{"link-lost", 1}, {"no-instance", 497}});
         const router::Forwarding& last = mesh.at(2).forwarding();
         CHECK(last.counters.discarded == 498);
-        CHECK(last.backlogs.results().at("video").handled() == 2);
+        const router::ServiceMeter meter = last.calls.meters().read({}).at("video");
+        CHECK(meter.figures.total(router::Figure::handled) == 2);
         CHECK(last.refuser.record().log().rows().size() == 2);
     }
 }

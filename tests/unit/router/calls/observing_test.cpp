@@ -68,15 +68,15 @@ TEST_SUITE("router.observing") {
         answer_to(mesh, db, ask_for(mesh, caller, db, 4), &error);
         mesh.wait(milliseconds(300));
         answer_to(mesh, db, slow);
-        CHECK(meter_at(mesh, "c", "db").timed_out == 0);
+        CHECK(meter_at(mesh, "c", "db").figures.total(Figure::timed_out) == 0);
         mesh.wait(seconds(1));
-        CHECK(meter_at(mesh, "c", "db").timed_out == 2);
+        CHECK(meter_at(mesh, "c", "db").figures.total(Figure::timed_out) == 2);
         answer_to(mesh, db, late);
 
         const ServiceMeter meter = meter_at(mesh, "c", "db");
-        CHECK(meter.requests == 4);
-        CHECK(meter.failed == 1);
-        CHECK(meter.timed_out == 2);
+        CHECK(meter.requests() == 4);
+        CHECK(meter.figures.total(Figure::failed) == 1);
+        CHECK(meter.figures.total(Figure::timed_out) == 2);
         CHECK(meter.response_time.sum() == 300'000 + 1'300'000);
         CHECK(meter.bytes_in == 4 * slow.body.size());
         CHECK(meter.bytes_out > 0);
@@ -95,7 +95,7 @@ TEST_SUITE("router.observing") {
         mesh.wait(seconds(30));
         caller.send("db");
         mesh.wait(seconds(30));
-        CHECK(meter_at(mesh, "a", "db").refused == 1);
+        CHECK(meter_at(mesh, "a", "db").figures.total(Figure::refused) == 1);
     }
 
     TEST_CASE("the refusal of a late answer is no request") {
@@ -111,7 +111,7 @@ TEST_SUITE("router.observing") {
         db.send(answer);
         mesh.run();
         CHECK(!db.error().empty());
-        CHECK(meter_at(mesh, "a", "db").requests == 1);
+        CHECK(meter_at(mesh, "a", "db").requests() == 1);
     }
 
     TEST_CASE("the number of meters is bounded, and one of a service that is gone makes room") {
@@ -126,7 +126,7 @@ TEST_SUITE("router.observing") {
             mesh.wait(seconds(30));
             std::string names;
             for (const auto& [name, meter] : mesh["a"].calls().meters().read(mesh.now)) {
-                names.append(name).append("=").append(std::to_string(meter.requests)).append(" ");
+                names.append(name).append("=").append(std::to_string(meter.requests())).append(" ");
             }
             return names;
         };
@@ -135,7 +135,7 @@ TEST_SUITE("router.observing") {
         services.detach({"one"});
         mesh.wait(seconds(30));
         CHECK(names_after({"one"}) == "(others)=2 one=2 two=1 ");
-        CHECK(meter_at(mesh, "a", "one").refused == 1);
+        CHECK(meter_at(mesh, "a", "one").figures.total(Figure::refused) == 1);
         CHECK(names_after({"five"}) == "(others)=2 five=1 two=1 ");
     }
 

@@ -75,7 +75,9 @@ std::vector<std::string> traffic_of(std::uint64_t seed, bool takes_shortcuts) {
         }
         seen.push_back(mesh[machine].tracer().queue().take("router", machine).request);
         for (const auto& [name, meter] : mesh[machine].calls().meters().read(mesh.now)) {
-            for (const std::uint64_t count : {meter.requests, meter.bytes_in, meter.bytes_out}) {
+            for (const std::uint64_t count :
+                 {meter.requests(), meter.figures.total(Figure::handled), meter.bytes_in,
+                  meter.bytes_out}) {
                 seen.push_back(std::to_string(count));
             }
         }

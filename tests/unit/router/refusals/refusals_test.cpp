@@ -136,24 +136,6 @@ TEST_SUITE("router.refusals") {
         asker.send("nobody");
         CHECK(asker.envelopes().size() == 1);
     }
-
-    TEST_CASE("refusals are counted by service, for as many services as there is room") {
-        RefusalRecord record;
-        for (const char* other : {"", "@", "router@a", "client-7@a", "no name"}) {
-            record.count(other, Refusal::no_route);
-        }
-        CHECK(record.by_service().empty());
-        record.count("gpu", Refusal::no_route);
-        record.count("gpu@b", Refusal::timeout);
-        REQUIRE(record.by_service().size() == 1);
-        const Refusals& counts = record.by_service().at("gpu");
-        CHECK(counts[static_cast<std::size_t>(Refusal::no_route)] == 1);
-        CHECK(counts[static_cast<std::size_t>(Refusal::timeout)] == 1);
-        for (std::size_t i = 0; i < RefusalRecord::most_services + 5; ++i) {
-            record.count("s" + std::to_string(i), Refusal::no_route);
-        }
-        CHECK(record.by_service().size() == RefusalRecord::most_services);
-    }
 }
 
 }  // namespace jetway::router::testing

@@ -121,7 +121,7 @@ TEST_SUITE("router.stream_ends") {
         CHECK(caller.outcome == "finished");
         const ServiceMeter meter =
             mesh.world.host(2).router->calls().meters().read(mesh.world.now()).at("web");
-        CHECK(meter.connections == 1);
+        CHECK(meter.figures.total(Figure::connections) == 1);
         CHECK(meter.open_connections == 0);
         CHECK(meter.bytes_in == 5);
         CHECK(meter.bytes_out == 3);

@@ -185,7 +185,7 @@ public:
         if (!has_job(runner)) {
             return false;
         }
-        Job job = inbox_.take(runner);
+        Job job = inbox_.take(runner, Clock::now());
         lock.unlock();
         if (job.incoming.is_one_way() && !job.handler->answers_later) {
             handle_one_way(job, runner);
@@ -447,7 +447,7 @@ private:
         const bool had_news = protocol_.flows().has_news();
         const bool has_next = due_.empty() && !inbox_.has_job(Runner::any) && !log_.has_lines() &&
                               protocol_.calls().has_room_for_answers() &&
-                              inbox_.take_next_one_way(job);
+                              inbox_.take_next_one_way(job, services_.last_turn());
         if (!had_news && protocol_.flows().has_news()) {
             wire_.wake();  // for the time of the next report
         }

@@ -38,6 +38,7 @@ struct Asked {
     bool is_error = false;
     bool is_duplicate = false;  // never a map's call, which carries no item before it is joined
     Place place{};
+    Time began = Time::max();  // when its handler did
 };
 
 // Where the answer to an envelope goes. Empty: nobody wants one.
@@ -143,17 +144,18 @@ public:
     }
 
     // The next envelope for a free handler. finish() must follow. Call it only if has_job().
-    Job take(Runner runner) {
+    Job take(Runner runner, Time now) {
         auto& ready = runner == Runner::threads || ready_[0].empty() ? ready_[1] : ready_[0];
         Job job = std::move(ready.front());
         ready.pop_front();
+        asked_.at(job.number).began = now;
         bytes_ -= job.incoming.size();
         return job;
     }
 
     // A shortcut for finish() and take() after a one-way message: if the next envelope of the service
-    // is one, too, it takes over the job. Otherwise nothing changes.
-    bool take_next_one_way(Job& job) {
+    // is one, too, it takes over the job. Otherwise nothing changes. `now` may be a little old.
+    bool take_next_one_way(Job& job, Time now) {
         const auto found = asked_.find(job.number);
         const auto service =
             found != asked_.end() ? services_.find(found->second.service) : services_.end();
@@ -169,6 +171,9 @@ public:
             if (job.incoming.place.flow != nullptr) {
                 flows_.begin(job.incoming.place, false);
             }
+            now = std::max({now, found->second.began, *since});
+            service->second.times.add(found->second, now);
+            found->second.began = now;
             found->second.since = *since;
             found->second.source = job.incoming.envelope.source;
             bytes_ -= job.incoming.size();
@@ -184,7 +189,7 @@ public:
     }
 
     // The handler has answered. Returns nothing if it had done so before, or is too late.
-    std::optional<Asked> finish(std::uint64_t number) {
+    std::optional<Asked> finish(std::uint64_t number, Time now) {
         const auto found = asked_.find(number);
         if (found == asked_.end()) {
             return {};
@@ -197,6 +202,7 @@ public:
         }
         if (const auto service = services_.find(asked.service); service != services_.end()) {
             --service->second.busy;
+            service->second.times.add(asked, now);
             offer(service->first, service->second);
         }
         return asked;
@@ -264,6 +270,7 @@ public:
         std::size_t count = 0;
         Time oldest = Time::max();
         std::size_t bytes = 0;  // of those that wait
+        Time waits_since = Time::max();
     };
     std::map<std::string, Load> loads() const {
         std::map<std::string, Load> all;
@@ -275,7 +282,31 @@ public:
             if (service.waiting.size() > 0) {
                 Load& load = all[name];
                 load = {load.count + service.waiting.size(),
-                        std::min(load.oldest, service.waiting.oldest()), service.waiting.bytes()};
+                        std::min(load.oldest, service.waiting.oldest()), service.waiting.bytes(),
+                        service.waiting.oldest()};
+            }
+        }
+        return all;
+    }
+    // Sums over the jobs that have ended.
+    struct Times {
+        std::uint64_t count = 0;
+        Clock::duration queue{};
+        Clock::duration handler{};
+
+        void add(const Asked& job, Time now) {
+            if (job.began <= now) {
+                ++count;
+                queue += std::max(job.began, job.since) - job.since;
+                handler += now - job.began;
+            }
+        }
+    };
+    std::map<std::string, Times> take_times() {
+        std::map<std::string, Times> all;
+        for (auto& [name, service] : services_) {
+            if (service.times.count > 0) {
+                all[name] = std::exchange(service.times, {});
             }
         }
         return all;
@@ -339,6 +370,7 @@ private:
         Runner runner = Runner::main;
         std::vector<std::string> capabilities;
         Backlog waiting;
+        Times times;
     };
     using Services = std::map<std::string, Service>;
 

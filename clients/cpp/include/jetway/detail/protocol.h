@@ -69,7 +69,7 @@ public:
         describe_work_ = std::move(describe);
     }
     // The same for BACKLOG.
-    void describe_backlog_by(std::function<Value::Map()> describe) {
+    void describe_backlog_by(std::function<Value::Map(Time now)> describe) {
         describe_backlog_ = std::move(describe);
     }
     // Sets who drops the waiting messages that the router has recalled.
@@ -523,7 +523,7 @@ private:
                 break;
             case FrameKind::backlog:
                 if (describe_backlog_) {
-                    write(FrameKind::backlog, describe_backlog_());
+                    write(FrameKind::backlog, describe_backlog_(now));
                 }
                 break;
             case FrameKind::ack:
@@ -707,7 +707,7 @@ private:
     Topics topics_{events_.refused};
     Bytes session_ = Bytes(session_size);
     std::function<Value::Map(bool has_jobs, Time now)> describe_work_;
-    std::function<Value::Map()> describe_backlog_;
+    std::function<Value::Map(Time now)> describe_backlog_;
     std::function<void(const Place& first)> give_back_;
     Discards discards_;
     std::vector<Value> cancels_;  // for the next router

@@ -28,13 +28,14 @@ public:
         protocol_.describe_work_by([this](bool has_jobs, Time now) {
             return describe_work(inbox_, protocol_.calls(), has_jobs, now);
         });
-        protocol_.describe_backlog_by([this] { return describe_backlog(); });
+        protocol_.describe_backlog_by([this](Time now) { return describe_backlog(now); });
         protocol_.give_back_by([this](const Place& first) { inbox_.give_back(first); });
     }
     Services(const Services&) = delete;
     Services& operator=(const Services&) = delete;
 
     Inbox& inbox() { return inbox_; }
+    Time last_turn() const { return now_; }
     bool is_open() const { return step_ == Step::open; }
     bool has_given_up_jobs() const { return has_given_up_jobs_; }
 
@@ -83,8 +84,8 @@ public:
     }
 
     // Ends a job, and sends no answer.
-    void skip(std::uint64_t job) {
-        const std::optional<Asked> asked = inbox_.finish(job);
+    void skip(std::uint64_t job, Time now) {
+        const std::optional<Asked> asked = inbox_.finish(job, now);
         if (asked && asked->place.flow != nullptr && !is_nobody(asked->asker)) {
             Flows::spare_answer(asked->place);
         }
@@ -92,7 +93,7 @@ public:
 
     // Ends a job. `call` has the packed fields of its answer, which include `error`.
     void answer(std::uint64_t job, Call&& call, Time now, const JetwayError* error = nullptr) {
-        const std::optional<Asked> asked = inbox_.finish(job);
+        const std::optional<Asked> asked = inbox_.finish(job, now);
         if (!asked) {
             return;
         }
@@ -221,16 +222,30 @@ private:
     }
 
     // Programs that make calls have always had room for a longer backlog.
-    Value::Map describe_backlog() {
+    Value::Map describe_backlog(Time now) {
         const Calls& calls = protocol_.calls();
         is_deep_ = is_deep_ || (inbox_.bytes() > 0 &&
                                 (calls.has_calls() || calls.started() != calls_before_backlog_));
+        const auto microseconds = [](Clock::duration time) {
+            return static_cast<std::uint64_t>(time / std::chrono::microseconds(1));
+        };
         Value::Array services;
         for (const auto& [name, load] : inbox_.loads()) {
-            services.emplace_back(
-                Value::Map{{"name", name}, {"count", load.count}, {"bytes", load.bytes}});
+            const std::uint64_t oldest_ms =
+                microseconds(now - std::min(now, load.waits_since)) / 1000;
+            services.emplace_back(Value::Map{{"name", name},
+                                             {"count", load.count},
+                                             {"bytes", load.bytes},
+                                             {"oldestMs", oldest_ms}});
         }
-        return {{"services", std::move(services)}, {"deep", is_deep_}};
+        Value::Array times;
+        for (const auto& [name, sums] : inbox_.take_times()) {
+            times.emplace_back(Value::Map{{"name", name},
+                                          {"count", sums.count},
+                                          {"queueUs", microseconds(sums.queue)},
+                                          {"handlerUs", microseconds(sums.handler)}});
+        }
+        return {{"services", std::move(services)}, {"times", std::move(times)}, {"deep", is_deep_}};
     }
 
     void discard(const Asked& asked, const JetwayError& why) {
