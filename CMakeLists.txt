@@ -1,11 +1,12 @@
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 4.4)
 file(STRINGS VERSION version)
 project(jetway VERSION ${version} LANGUAGES CXX)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS VERSION)
 
-set(CMAKE_CXX_STANDARD 20)
+set(CMAKE_CXX_STANDARD 23)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)  # there are none, and a scanned file joins no unity build
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 if(NOT CMAKE_BUILD_TYPE)
   set(CMAKE_BUILD_TYPE Release)
@@ -138,9 +139,10 @@ jetway_room(runtime/client cold jetway_transport jetway::client)
 jetway_room(runtime/daemon cold jetway_config jetway_discovery jetway_enrollment jetway_svc jetway_console jetway_faces_http jetway_names
   jetway_streams jetway_transport jetway_haproxy library::spdlog library::sqlite3 library::zlib FOLDERS ${daemon_folders})
 jetway_separate_unit(jetway_daemon sockets runtime/daemon/streams/ runtime/daemon/dns/ runtime/daemon/admin/)
-set_source_files_properties(runtime/daemon/log.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)  # jetway_static replaces it
+set_source_files_properties(runtime/daemon/log.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON SKIP_PRECOMPILE_HEADERS ON
+  COMPILE_DEFINITIONS "SPDLOG_FMT_EXTERNAL;FMT_HEADER_ONLY")
 jetway_room(runtime/ingress rare jetway_ingress jetway_client jetway_daemon)
-target_compile_features(jetway_daemon INTERFACE cxx_std_20)  # for programs with a router inside
+target_compile_features(jetway_daemon INTERFACE cxx_std_23)  # for programs with a router inside
 add_subdirectory(cli)
 if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug" AND NOT JETWAY_SANITIZE)
   # Every envelope goes through this code. So these files are compiled one by one: in a group, g++

@@ -12,14 +12,12 @@ target_include_directories(jetway PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/generated)
 target_link_libraries(jetway PRIVATE jetway_cli)
 jetway_link_first(jetway ${routing_modules} sim)
 
-# The static file is a second link of the same objects. Debian has no archives of spdlog and fmt, so their only user is
-# compiled again, with their headers alone. scripts/static-licences reads the linker's list of inputs.
-add_executable(jetway_static EXCLUDE_FROM_ALL static_main.cpp ${PROJECT_SOURCE_DIR}/runtime/daemon/log.cpp)
+# The static file is a second link of the same objects. scripts/static-licences reads the linker's list of inputs.
+add_executable(jetway_static EXCLUDE_FROM_ALL static_main.cpp)
 set_target_properties(jetway_static PROPERTIES OUTPUT_NAME jetway-static JETWAY_STATIC ON UNITY_BUILD OFF
   SKIP_BUILD_RPATH ON)
 add_dependencies(jetway_static jetway_commit)
 target_include_directories(jetway_static PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/generated)
-target_compile_definitions(jetway_static PRIVATE SPDLOG_FMT_EXTERNAL FMT_HEADER_ONLY)
 target_compile_options(jetway_static PRIVATE $<$<CONFIG:Release>:-Os>)
 target_link_libraries(jetway_static PRIVATE jetway_cli)
 jetway_link_first(jetway_static ${routing_modules} sim)

@@ -325,9 +325,11 @@ void LocalClients::on_attach(Connection& connection, base::ByteView body) {
 
 // A client can't claim work for a service that it may not offer.
 bool LocalClients::is_foreign(const Connection& connection, const std::string& service) const {
+    const std::vector<envelope::ServiceEntry> entries{
+        {.name = service, .capabilities = {}, .version = {}}};
     return !envelope::valid_name(service) || envelope::reserved_name(service) ||
            !of_.options.access.may_offer(service, of_.options.machine) ||
-           why_not_attach(connection, {{.name = service, .capabilities = {}, .version = {}}});
+           why_not_attach(connection, entries);
 }
 
 void LocalClients::on_backlog(Connection& connection, base::ByteView body) {

@@ -14,5 +14,8 @@ jobs:
         with:
           fetch-depth: 0  # the tests build earlier releases
           persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
       # The tests need Debian 12, and root for their network namespaces.
       - run: sudo chown -R root . && sudo scripts/build-env --ci .ci/run

@@ -542,7 +542,8 @@ int set_up(const NamesOptions& options) {
     if (!resolv) {
         return fail("names", resolv.error());
     }
-    const Asker& found = asker_of(options.root, resolv->original());
+    const std::string original = resolv->original();
+    const Asker& found = asker_of(options.root, original);
     if (machine->names.listen.empty()) {
         complain("the router of " + machine->name + " answers no DNS questions: write `" +
                  setting_for(found) + "` into " + options.file);

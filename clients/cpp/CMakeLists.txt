@@ -1,7 +1,8 @@
 # Jetway's C++ client: jetway::client is header-only, and jetway::compiled is a static library. This folder configures alone, without the router:
 #
 #     cmake -S clients/cpp -B build && cmake --build build && cmake --install build
-cmake_minimum_required(VERSION 3.14)
+# Programs that were written for C++17 include these headers, so the library keeps to that standard.
+cmake_minimum_required(VERSION 4.4)
 project(jetway-client VERSION 0.7.0 LANGUAGES CXX)
 
 string(COMPARE EQUAL "${CMAKE_SOURCE_DIR}" "${CMAKE_CURRENT_SOURCE_DIR}" is_alone)

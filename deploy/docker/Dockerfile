@@ -9,7 +9,7 @@
 #              -v "$PWD/deployment.yml:/etc/jetway/deployment.yml:ro" -e JETWAY_MACHINE=machine-a jetway
 
 FROM debian:bookworm-slim AS runtime
-ARG LIBRARIES="libc-ares2 libedit2 libspdlog1.10 libsqlite3-0 libssl3 libutf8proc2 libuv1 libyaml-cpp0.7"
+ARG LIBRARIES="libc-ares2 libedit2 libsqlite3-0 libssl3 libutf8proc2 libuv1"
 RUN dpkg --status $LIBRARIES >/dev/null 2>&1 \
  || { apt-get update && apt-get install -y --no-install-recommends $LIBRARIES && rm -rf /var/lib/apt/lists/*; }
 RUN groupadd --gid 10001 jetway \
@@ -29,8 +29,9 @@ CMD ["run"]
 
 FROM debian:bookworm-slim AS build
 WORKDIR /src/jetway
-COPY scripts/setup scripts/setup
-RUN scripts/setup --package
+COPY --from=mambaorg/micromamba:2 /bin/micromamba /usr/local/bin/
+COPY scripts/setup scripts/toolchain scripts/
+RUN scripts/setup --package && scripts/setup --only ca-certificates && scripts/toolchain --install
 COPY . .
 # For `jetway --version`: --build-arg JETWAY_COMMIT=$(git rev-parse --short HEAD)
 ARG JETWAY_COMMIT

@@ -1,4 +1,12 @@
 # jetway_flags: the compiler and linker options of all code.
+
+# The cross compiler for arm64 is Debian's, which is older.
+if((CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 16 AND NOT CMAKE_CROSSCOMPILING) OR
+   (CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 22))
+  message(FATAL_ERROR "Jetway needs GCC 16 or Clang 22, but ${CMAKE_CXX_COMPILER} has the version "
+                      "${CMAKE_CXX_COMPILER_VERSION}. See docs/building.md.")
+endif()
+
 add_library(jetway_flags INTERFACE)
 target_compile_options(jetway_flags INTERFACE
   -Wall -Wextra -Wpedantic -Wconversion -Wsign-conversion -Wshadow -Wnon-virtual-dtor
@@ -7,7 +15,7 @@ if(JETWAY_WERROR)
   target_compile_options(jetway_flags INTERFACE -Werror)
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_LESS 13)
-  # g++ 12 warns by mistake about overlaps in std::string's operator+ (GCC bug 105651) and about
+  # That cross compiler warns by mistake about overlaps in std::string's operator+ (GCC bug 105651) and about
   # overflows in std::vector's insert (GCC bug 105329).
   target_compile_options(jetway_flags INTERFACE -Wno-restrict -Wno-stringop-overflow)
 endif()
@@ -37,6 +45,8 @@ if(NOT JETWAY_SANITIZE)
   if(NOT CMAKE_CXX_FLAGS MATCHES "_FORTIFY_SOURCE")
     target_compile_options(jetway_flags INTERFACE "$<$<CONFIG:Release>:-U_FORTIFY_SOURCE;-D_FORTIFY_SOURCE=2>")
   endif()
+  # The program runs on systems whose C++ runtime is older than the compiler's.
+  target_link_options(jetway_flags INTERFACE -static-libstdc++ -static-libgcc)
   target_link_options(jetway_flags INTERFACE -Wl,-z,relro,-z,now -Wl,--as-needed)
 else()
   target_compile_options(jetway_flags INTERFACE -fsanitize=${JETWAY_SANITIZE}

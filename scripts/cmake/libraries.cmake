@@ -1,5 +1,6 @@
-# Finds the libraries, and makes a target library::NAME for each. They are shared, so that the system's
+# Finds the libraries, and makes a target library::NAME for each. The C libraries are shared, so that the system's
 # updates patch them. With JETWAY_STATIC, as an option or as a property of one program, they are linked in.
+# The C++ libraries always are, because a shared one would bring the system's C++ runtime beside the program's own.
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 find_package(nlohmann_json REQUIRED)
@@ -8,8 +9,8 @@ find_path(UTFCPP_HEADERS utf8.h PATHS /usr/include/utf8cpp NO_CMAKE_FIND_ROOT_PA
 
 set(links_archives "$<OR:$<BOOL:${JETWAY_STATIC}>,$<BOOL:$<TARGET_PROPERTY:JETWAY_STATIC>>>")
 
-# `name` is the library's name in pkg-config.
-function(jetway_library name)
+# `name` is the library's name in pkg-config. `is_static` is a condition for a generator expression.
+function(jetway_library name is_static)
   pkg_check_modules(${name} REQUIRED ${name})
   set(archives)
   foreach(library ${${name}_STATIC_LIBRARIES})
@@ -29,27 +30,22 @@ function(jetway_library name)
   endforeach()
   add_library(library::${name} INTERFACE IMPORTED GLOBAL)
   target_include_directories(library::${name} INTERFACE ${${name}_INCLUDE_DIRS})
-  target_link_libraries(library::${name} INTERFACE "$<IF:${links_archives},${archives},${${name}_LINK_LIBRARIES}>")
+  target_link_libraries(library::${name} INTERFACE "$<IF:${is_static},${archives},${${name}_LINK_LIBRARIES}>")
 endfunction()
 
-foreach(name libcrypto libssl libcares libuv yaml-cpp libedit libutf8proc sqlite3 zlib)
-  jetway_library(${name})
+foreach(name libcrypto libssl libcares libuv libedit libutf8proc sqlite3 zlib)
+  jetway_library(${name} ${links_archives})
 endforeach()
+jetway_library(yaml-cpp 1)
 
+# Debian has no archives of spdlog and fmt, so only their headers are used.
 find_package(spdlog REQUIRED)
 add_library(library::spdlog INTERFACE IMPORTED GLOBAL)
-if(JETWAY_STATIC)
-  target_link_libraries(library::spdlog INTERFACE
-    "$<$<NOT:$<BOOL:$<TARGET_PROPERTY:JETWAY_STATIC>>>:spdlog::spdlog_header_only>")  # it names the shared fmt
-  target_compile_definitions(library::spdlog INTERFACE FMT_HEADER_ONLY)
-  target_link_options(jetway_flags INTERFACE -static-libstdc++ -static-libgcc)
-else()
-  target_link_libraries(library::spdlog INTERFACE "$<$<NOT:${links_archives}>:spdlog::spdlog>")
-endif()
+target_include_directories(library::spdlog INTERFACE $<TARGET_PROPERTY:spdlog::spdlog,INTERFACE_INCLUDE_DIRECTORIES>)
 
 pkg_check_modules(LLHTTP QUIET libllhttp)
 if(LLHTTP_FOUND)
-  jetway_library(libllhttp)
+  jetway_library(libllhttp ${links_archives})
 else()
   # Debian 12 has only the C sources, in the package node-llhttp.
   find_path(LLHTTP_SOURCES llhttp.c PATHS /usr/share/llhttp NO_CMAKE_FIND_ROOT_PATH REQUIRED)

@@ -35,7 +35,7 @@ class Batches(unittest.TestCase):
         for name, text in files.items():
             (self.root / name).write_text(text + "\n")
         commands = [
-            {"file": str(path), "command": f"clang++ -std=c++20 -o CMakeFiles/one.dir/{path.name}.o -c {path}"}
+            {"file": str(path), "command": f"clang++-22 -std=c++23 -o CMakeFiles/one.dir/{path.name}.o -c {path}"}
             for path in self.root.glob("*.cpp")
         ]
         (self.build / "compile_commands.json").write_text(json.dumps(commands))

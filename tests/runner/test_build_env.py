@@ -21,7 +21,7 @@ class BuildEnvironment(unittest.TestCase):
         self.bin.mkdir()
         for name in ("bash", "dirname", "mkdir", "mktemp", "rm", "sed", "tr"):
             (self.bin / name).symlink_to(str(shutil.which(name)))
-        for name in ("apt-get", "unshare", "flock", "pivot_root"):
+        for name in ("apt-get", "unshare", "flock", "pivot_root", "micromamba"):
             self.fake(name)
         self.fake("getconf", "echo glibc 2.31")
         self.fake("uname", "echo Linux x86_64")
@@ -44,21 +44,28 @@ class BuildEnvironment(unittest.TestCase):
             done = self.script(line, **variables)
             self.assertEqual(done.returncode, 6, done.stderr)
             self.assertIn(reason, done.stderr)
-            self.assertIn("install g++ 12, CMake 3.25", done.stderr)
+            self.assertIn("install GCC 16, CMake 4.4", done.stderr)
             self.assertFalse((self.clone / "build").exists())
 
-    def test_apt_supplies_the_tools_from_debian_12_on(self) -> None:
+    def test_apt_supplies_the_libraries_from_debian_12_on(self) -> None:
         for version, needed in (("2.31", True), ("2.35", True), ("2.36", False), ("2.41", False)):
             self.fake("getconf", f"echo glibc {version}")
             self.assertEqual(self.is_needed(), needed, version)
 
-    def test_without_apt_the_installed_compiler_and_libraries_decide(self) -> None:
+    def test_without_apt_a_trial_configuration_decides(self) -> None:
         (self.bin / "apt-get").unlink()
         self.fake("getconf", "echo glibc 2.41")
-        for compiler, cmake, needed in (("true", "true", False), ("false", "true", True), ("true", "false", True)):
-            self.fake("c++", compiler)
+        for cmake, needed in (("true", False), ("false", True)):
             self.fake("cmake", cmake)
-            self.assertEqual(self.is_needed(), needed, (compiler, cmake))
+            self.assertEqual(self.is_needed(), needed, cmake)
+
+    def test_an_older_compiler_or_cmake_is_named(self) -> None:
+        for compiler, cmake, code in (("true", "4.4.1", 0), ("true", "5.0.0", 0), ("true", "4.3.9", 6),
+                                      ("true", "3.25.1", 6), ("false", "4.4.1", 6)):
+            self.fake("c++", compiler)
+            self.fake("cmake", f"echo cmake version {cmake}")
+            done = self.script("toolchain")
+            self.assertEqual((done.returncode, "GCC 16 and CMake 4.4" in done.stderr), (code, code != 0), cmake)
 
     def test_a_build_that_the_user_has_configured_is_kept(self) -> None:
         (self.clone / "build/release").mkdir(parents=True)

@@ -9,7 +9,7 @@ const LAST_INPUT = 5000; // ms of silence after a write has failed
 export function overSocket(socket: Socket, opens: "connect" | "secureConnect" | undefined, listener: Listener): Transport {
   socket.setNoDelay();
   opens ? socket.once(opens, () => listener.opened()) : process.nextTick(() => socket.destroyed || listener.opened());
-  socket.on("data", (bytes) => listener.received(plain(bytes)));
+  socket.on("data", (bytes: Buffer) => listener.received(plain(bytes)));
   whenLost(socket, (why) => listener.lost(why));
   return {
     ...writeAndRead(socket, listener),

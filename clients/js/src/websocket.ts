@@ -1,4 +1,4 @@
-// A WebSocket client for Node (RFC 6455): Node 20 has none, and those of later versions can't pause.
+// A WebSocket client for Node (RFC 6455): Node's own can't pause.
 
 import { createHash, randomBytes } from "node:crypto";
 import { request } from "node:http";
@@ -47,7 +47,7 @@ export function connectWebSocket(url: URL, connection: Socket, listener: Listene
     carrier = writeAndRead(socket, listener);
     const reader = new MessageReader(listener, (opcode, payload) => void upgraded.write(message(opcode, payload)));
     whenLost(socket, (why) => listener.lost(reader.closed || why));
-    socket.on("data", (bytes) => reader.read(plain(bytes)));
+    socket.on("data", (bytes: Buffer) => reader.read(plain(bytes)));
     listener.opened();
     reader.read(plain(first));
   });

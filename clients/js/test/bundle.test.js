@@ -30,7 +30,7 @@ async function main() {
 main().then((seen) => process.stdout.write(JSON.stringify(seen), () => process.exit()));
 `;
 
-// Node 18 has no global crypto and no WebSocket. This WebSocket carries the same frames on the router's socket.
+// This WebSocket carries the same frames on the router's socket.
 const WEB_SOCKET = `
 globalThis.crypto ??= require("node:crypto").webcrypto;
 globalThis.WebSocket = class {

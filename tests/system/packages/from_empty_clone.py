@@ -47,6 +47,7 @@ class Debian11:
         unpack_debian_11(self.root)
         for file in ("etc/resolv.conf", "etc/hosts"):
             shutil.copy(f"/{file}", self.root / file)
+        shutil.copy(str(shutil.which("micromamba")), self.root / "usr/bin")
         self.as_root("sh", "-ec", "apt-get update; apt-get install --yes sudo ccache; useradd --create-home user")
         (self.root / "etc/sudoers.d/user").write_text("Defaults !fqdn\nuser ALL=(ALL) NOPASSWD: ALL\n")
 

@@ -36,7 +36,7 @@ std::string policy_at(Mesh& mesh, const std::string& at, const std::string& serv
     return known != nullptr ? known->policy->text() : "none";
 }
 
-const nlohmann::json& row(const nlohmann::json& rows, const char* key, const std::string& value) {
+const nlohmann::json& row(const nlohmann::json& rows, const char* key, std::string_view value) {
     for (const nlohmann::json& one : rows) {
         if (one[key] == value) {
             return one;

@@ -22,6 +22,6 @@ nlohmann::json ask(Mesh& mesh, const std::string& at, const ControlRequest& requ
 std::string policy_at(Mesh& mesh, const std::string& at, const std::string& service);
 
 // Returns the row in which `key` has this value. There must be one.
-const nlohmann::json& row(const nlohmann::json& rows, const char* key, const std::string& value);
+const nlohmann::json& row(const nlohmann::json& rows, const char* key, std::string_view value);
 
 }  // namespace jetway::router::testing
