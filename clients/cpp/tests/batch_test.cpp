@@ -151,15 +151,15 @@ TEST_CASE_FIXTURE(Scripted, "each message keeps its source and flags, however th
             const Bytes piece(&bytes[at], bytes.data() + std::min(at + step, bytes.size()));
             protocol.received(piece.data(), piece.size(), now);
         }
-        Job job = inbox.take(Runner::main);
+        Job job = inbox.take(Runner::main, now);
         for (std::size_t i = 0; i < count; ++i) {
             const Envelope& message = job.incoming.open_in_place();
             REQUIRE((message.data == Bytes(i) && message.source == source(i) &&
                      message.duplicate == (i >= 8)));
             REQUIRE(inbox.loads()["sink"].count == count - i);
-            REQUIRE(inbox.take_next_one_way(job) == (i + 1 < count));
+            REQUIRE(inbox.take_next_one_way(job, now) == (i + 1 < count));
         }
-        inbox.finish(job.number);
+        inbox.finish(job.number, now);
         REQUIRE(inbox.bytes() == 0);
         REQUIRE(inbox.finished() == count * step);
     }
@@ -172,12 +172,12 @@ TEST_CASE_FIXTURE(Scripted,
         add_message(bytes, i);
     }
     protocol.received(bytes.data(), bytes.size(), now);
-    Job job = inbox.take(Runner::main);
-    REQUIRE(inbox.take_next_one_way(job));
+    Job job = inbox.take(Runner::main, now);
+    REQUIRE(inbox.take_next_one_way(job, now));
     protocol.attach({"sink", 1, {}, {}}, {});  // so it waits for the router to detach the name
     services.close(now, 0s);
     services.turn(now, [] {});
-    CHECK_FALSE(inbox.take_next_one_way(job));
+    CHECK_FALSE(inbox.take_next_one_way(job, now));
     protocol.received(bytes.data(), bytes.size(), now);
     int discarded = 0;
     for (const Value& count : written(FrameKind::discard, "count")) {
@@ -188,10 +188,10 @@ TEST_CASE_FIXTURE(Scripted,
 
 TEST_CASE_FIXTURE(Scripted, "renew() names a job until it has ended") {
     receive(FrameKind::envelope, Value::Map{{"source", "a@a"}, {"destination", "sink"}, {"id", 7}});
-    const Job job = inbox.take(Runner::main);
+    const Job job = inbox.take(Runner::main, now);
     services.renew(job.number);
     CHECK(written(FrameKind::renew, "id") == Value::Array{7});
-    inbox.finish(job.number);
+    inbox.finish(job.number, now);
     services.renew(job.number);
     CHECK(written(FrameKind::renew, "id").empty());
 }
@@ -202,7 +202,7 @@ TEST_CASE_FIXTURE(Scripted, "a map's call is answered with `cancelled` when its 
                                             {"id", 7},
                                             {"stream", "ticket"},
                                             {"headers", Value::Map{{"jetway:map", "0"}}}});
-    Job job = inbox.take(Runner::main);
+    Job job = inbox.take(Runner::main, now);
     REQUIRE(MapCalls::wants(job));
     MapCalls calls;
     calls.hold(job, std::make_shared<Channel>("cancelled"), now);

@@ -65,20 +65,12 @@ export class Inbox {
   arrivals = 0;
 
   add(service: Service, deadline: number): Attachment {
-      const attachment: Attachment = {
-          service,
-          deadline,
-          served: false,
-          live: false,
-          refusal: undefined,
-          waiting: new Backlog(),
-          running: 0,
-          timed: 0,
-          queueTime: 0,
-          handlerTime: 0,
-      };
-      this.attachments.set(service.name, attachment);
-      return attachment;
+    const attachment: Attachment = {
+      service, deadline, served: false, live: false, refusal: undefined, waiting: new Backlog(), running: 0,
+      timed: 0, queueTime: 0, handlerTime: 0,
+    };
+    this.attachments.set(service.name, attachment);
+    return attachment;
   }
 
   /** True if there is nothing to do. */
@@ -87,31 +79,21 @@ export class Inbox {
   }
 
   /** `services` and `times` of BACKLOG. The times begin anew. */
-  describe(now: number): {services: object[]; times: object[]} {
-      const [services, times]: [object[], object[]] = [[], []];
-      const whole = (value: number) => Math.max(0, Math.round(value));
-      for (const [name, one] of this.attachments) {
-          const [oldest] = one.waiting;
-          const count = one.waiting.size + one.running;
-          if (count > 0) {
-              services.push({
-                  name,
-                  count,
-                  bytes: one.waiting.bytes,
-                  oldestMs: whole(now - (oldest?.since ?? now))
-              });
-          }
-          if (one.timed > 0) {
-              times.push({
-                  name,
-                  count: one.timed,
-                  queueUs: whole(1000 * one.queueTime),
-                  handlerUs: whole(1000 * one.handlerTime)
-              });
-              one.timed = one.queueTime = one.handlerTime = 0;
-          }
+  describe(now: number): { services: object[]; times: object[] } {
+    const [services, times]: [object[], object[]] = [[], []];
+    const whole = (value: number) => Math.max(0, Math.round(value));
+    for (const [name, one] of this.attachments) {
+      const [oldest] = one.waiting;
+      const count = one.waiting.size + one.running;
+      if (count > 0) {
+        services.push({ name, count, bytes: one.waiting.bytes, oldestMs: whole(now - (oldest?.since ?? now)) });
       }
-      return {services, times};
+      if (one.timed > 0) {
+        times.push({ name, count: one.timed, queueUs: whole(1000 * one.queueTime), handlerUs: whole(1000 * one.handlerTime) });
+        one.timed = one.queueTime = one.handlerTime = 0;
+      }
+    }
+    return { services, times };
   }
 
   /** The service that an envelope is for. */

@@ -451,8 +451,7 @@ export class Protocol extends Connection {
       this.urgent.push(this.#services.progress.report(now));
     } else if (kind === BACKLOG) {
       this.#services.isDeep ||= this.settings.backlog === "deep" || (this.#services.inbox.bytes > 0 && this.#calls.asked.size > 0);
-      this.urgent.push(
-          frame(BACKLOG, {...this.#services.inbox.describe(now), deep: this.#services.isDeep}));
+      this.urgent.push(frame(BACKLOG, { ...this.#services.inbox.describe(now), deep: this.#services.isDeep }));
     } else if (kind === ACK && !this.session.isStopping) {
       this.#routerStops(Number(decode(body)), now);
     } else if (kind === RETURN) {

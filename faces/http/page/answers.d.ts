@@ -7,27 +7,27 @@ interface Histogram {
 
 // A router of 0.6.0 has only the fields that aren't optional.
 interface Outcomes {
-    handled?: number;
-    errors: {failed: number; timeout: number; refused: number; lost?: number};
-    connections: number;
-    timed?: number;
-    queueMicroseconds?: number;
-    handlerMicroseconds?: number;
+  handled?: number;
+  errors: { failed: number; timeout: number; refused: number; lost?: number };
+  connections: number;
+  timed?: number;
+  queueMicroseconds?: number;
+  handlerMicroseconds?: number;
 }
 
 interface ServiceMetrics extends Outcomes {
-    name: string;
-    requests: number;
-    recent?: Outcomes;
-    waiting?: number;
-    running?: number;
-    oldestWaitingMs?: number;
-    lastError?: string;
-    lastErrorMs?: number|null;
-    responseTime: Histogram;
-    openConnections: number;
-    bytesIn: number;
-    bytesOut: number;
+  name: string;
+  requests: number;
+  recent?: Outcomes;
+  waiting?: number;
+  running?: number;
+  oldestWaitingMs?: number;
+  lastError?: string;
+  lastErrorMs?: number | null;
+  responseTime: Histogram;
+  openConnections: number;
+  bytesIn: number;
+  bytesOut: number;
 }
 
 interface LinkReport {
@@ -121,7 +121,7 @@ interface WorkerReport {
   finished?: number;
   failed?: number;
   program?: string;
-  pid?: number|null;
+  pid?: number | null;
 }
 
 interface TopicQueue {
@@ -168,28 +168,16 @@ interface Answers {
   services: { services: Instance[] };
   events: { events: RouterEvent[]; next: number };
   policy: { services: { policy: string }[] };
-  doctor: {machines: {reachable: boolean}[]; findings: Finding[]};
+  doctor: { machines: { reachable: boolean }[]; findings: Finding[] };
   graph: {
-      machineId: string; machines: {
-          machineId: string; reachable: boolean;
-          roles?: string[];
-          pattern?: string;
-          silent?: boolean
-      }[];
-      cutOff: {machines: string[]}[];
-      missing: {machineId: string; services: string[]; roles?: string[]}[];
-      revoked: string[];
-      ways: {machineId: string; neighbour: string; cost: number}[];
+    machineId: string;
+    machines: { machineId: string; reachable: boolean; roles?: string[]; pattern?: string; silent?: boolean }[];
+    cutOff: { machines: string[] }[];
+    missing: { machineId: string; services: string[]; roles?: string[] }[];
+    revoked: string[];
+    ways: { machineId: string; neighbour: string; cost: number }[];
   };
   routes: {
-    routes: {
-      service: string;
-      machineId: string;
-      via: string;
-      hops: number;
-      cost: number;
-      state: string;
-      health: string;
-    }[];
+    routes: { service: string; machineId: string; via: string; hops: number; cost: number; state: string; health: string }[];
   };
 }

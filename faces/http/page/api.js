@@ -57,33 +57,26 @@ export class LiveAnswers {
    * @param {string} seen while this differs from what it was at the last load, the interval is a fifth
    * @returns {Live<Value>}
    */
-  get(key, intervalMs, load, seen = '') {
-      const now = Date.now();
-      const live =
-          /** @type {Live<Value>} */ (this.#all.get(key) ?? {at: 0, due: 0, usedAt: now, seen});
-      live.usedAt = now;
-      this.#all.set(key, live);
-      for (const [other, {usedAt}] of this.#all) {
-          if (now - usedAt > UNUSED_MS)
-              this.#all.delete(other);
-      }
-      const isEarly = seen !== live.seen && live.due !== Infinity && live.error === undefined &&
-          now >= live.at + intervalMs / 5;
-      if (now >= live.due || isEarly) {
-          Object.assign(live, {due: Infinity, seen});
-          load()
-              .then((value) => {
-                  const at = Date.now();
-                  Object.assign(live, {
-                      value,
-                      at,
-                      error: undefined,
-                      due: at + Math.max(intervalMs, value.pauseMs ?? 0)
-                  });
-              })
-              .catch((error) => Object.assign(live, {error: error.message, due: Date.now() + 2000}))
-              .finally(this.#onChange);
-      }
-      return live;
+  get(key, intervalMs, load, seen = "") {
+    const now = Date.now();
+    const live = /** @type {Live<Value>} */ (this.#all.get(key) ?? { at: 0, due: 0, usedAt: now, seen });
+    live.usedAt = now;
+    this.#all.set(key, live);
+    for (const [other, { usedAt }] of this.#all) {
+      if (now - usedAt > UNUSED_MS) this.#all.delete(other);
+    }
+    const isEarly =
+      seen !== live.seen && live.due !== Infinity && live.error === undefined && now >= live.at + intervalMs / 5;
+    if (now >= live.due || isEarly) {
+      Object.assign(live, { due: Infinity, seen });
+      load()
+        .then((value) => {
+          const at = Date.now();
+          Object.assign(live, { value, at, error: undefined, due: at + Math.max(intervalMs, value.pauseMs ?? 0) });
+        })
+        .catch((error) => Object.assign(live, { error: error.message, due: Date.now() + 2000 }))
+        .finally(this.#onChange);
+    }
+    return live;
   }
 }

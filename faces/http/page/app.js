@@ -71,8 +71,7 @@ function show() {
   const known = VIEWS.get(place.view);
   if (place.view !== "events") events.follow("", "");
   pools.isFollowed = ["", "services", "service"].includes(place.view);
-  if (mesh.problem === '')
-      pools.sample(mesh);
+  if (mesh.problem === "") pools.sample(mesh);
   /** @type {import("./widgets.js").View} */
   const view =
     mesh.home === ""
@@ -87,10 +86,8 @@ function show() {
   render(byId("connection"), connection());
   render(byId("legend"), legend(view.marks ?? {}));
   render(panel, h("div", { "data-key": [place.view, ...place.names].join("/") }, view.content));
-  document.body.classList.toggle('text-first', !['', 'path'].includes(place.view));
-  const drawn = mesh.problem === '' ?
-      links :
-      links.map((link) => ({...link, state: /** @type {const} */ ('stale')}));
+  document.body.classList.toggle("text-first", !["", "path"].includes(place.view));
+  const drawn = mesh.problem === "" ? links : links.map((link) => ({ ...link, state: /** @type {const} */ ("stale") }));
   graph.show(grouped, groupedLinks(grouped, drawn), groupedMarks(mesh, view.marks ?? {}));
   showDelayMs = Math.min(1000, 150 + 10 * (performance.now() - began));
 }
@@ -107,10 +104,7 @@ function showSoon() {
 /** @param {HTMLFormElement} form */
 function hrefOf(form) {
   const { view, names } = currentPlace();
-  return href(
-    [view, ...names],
-    Object.fromEntries([...new FormData(form)].map(([name, value]) => [name, String(value)])),
-  );
+  return href([view, ...names], Object.fromEntries([...new FormData(form)].map(([name, value]) => [name, String(value)])));
 }
 
 panel.addEventListener("submit", (event) => {

@@ -35,15 +35,12 @@ export function linkText({ state, bytesPerSecond, roundTrip, heardAt }) {
 
 /** Empty if all is well. @param {Mesh} mesh @param {Machine} machine */
 export function machineText(mesh, machine) {
-    const state = mesh.shownState(machine);
-    if (machine.members.length > 0)
-        return `${machine.members.length} ephemeral`;
-    if (state === 'up')
-        return machine.statistics?.state === 'running' ? '' : 'draining';
-    const age = machine.heardAt === 0 ? '' : `${format.age(Date.now() - machine.heardAt)} ago`;
-    if (state === 'down')
-        return age === '' ? 'unreachable' : `unreachable, seen ${age}`;
-    return age === '' ? 'no answer yet' : `seen ${age}`;
+  const state = mesh.shownState(machine);
+  if (machine.members.length > 0) return `${machine.members.length} ephemeral`;
+  if (state === "up") return machine.statistics?.state === "running" ? "" : "draining";
+  const age = machine.heardAt === 0 ? "" : `${format.age(Date.now() - machine.heardAt)} ago`;
+  if (state === "down") return age === "" ? "unreachable" : `unreachable, seen ${age}`;
+  return age === "" ? "no answer yet" : `seen ${age}`;
 }
 
 export class Drawing {
@@ -99,9 +96,7 @@ export class Drawing {
   /** Each direct link once. They don't move the machines, because they come and go. @param {Machine} machine */
   #directLinks(machine) {
     const { mesh, points } = this.scene;
-    const peers = mesh.shownState(machine) === 'up' ?
-        machine.directLinks.map(({machineId}) => machineId) :
-        [];
+    const peers = mesh.shownState(machine) === "up" ? machine.directLinks.map(({ machineId }) => machineId) : [];
     return peers
       .filter((peer) => machine.name < peer && points.has(peer))
       .map((peer) => {
@@ -141,11 +136,11 @@ export class Drawing {
     this.space.take({ x, y, width: 2 * radius, height: 2 * radius });
     const isUnhealthy = this.instances.get(name)?.some((instance) => instance.health === "unhealthy");
     const classes = [
-        'machine',
-        mesh.shownState(machine),
-        name === mesh.home && 'home',
-        marks.selected?.includes(name) && 'selected',
-        marks.cutOff?.includes(name) && 'cut-off',
+      "machine",
+      mesh.shownState(machine),
+      name === mesh.home && "home",
+      marks.selected?.includes(name) && "selected",
+      marks.cutOff?.includes(name) && "cut-off",
     ];
     const description = `${name}: ${machineText(mesh, machine) || (isUnhealthy ? "an instance is unhealthy" : "up")}`;
     return h(
@@ -164,12 +159,7 @@ export class Drawing {
       h("circle", { class: "body", r: rounded(radius) }),
       radius > 8 && h("circle", { class: "core", r: rounded(radius * 0.36) }),
       isUnhealthy &&
-        h("circle", {
-          class: "badge",
-          cx: rounded(0.8 * radius),
-          cy: rounded(-0.8 * radius),
-          r: rounded(2 + radius / 5),
-        }),
+        h("circle", { class: "badge", cx: rounded(0.8 * radius), cy: rounded(-0.8 * radius), r: rounded(2 + radius / 5) }),
     );
   }
 
@@ -195,29 +185,21 @@ export class Drawing {
       ...published.map(({ name }) => `${name}/…`),
     ];
     const fitting = this.room > 330 ? 4 : Number(this.room > 150);
-    const shown = noted.length > 0 ?
-        noted :
-        services.slice(0, fitting).map((name) => format.short(name, services));
-    if (noted.length === 0 && fitting > 0 && services.length > fitting) shown[fitting - 1] += ` +${services.length - fitting}`;
-    const lines =
-        [format.short(machine.name, mesh.machines.keys()), ...(problem === '' ? shown : [problem])];
+    const shown = noted.length > 0 ? noted : services.slice(0, fitting).map((name) => format.short(name, services));
+    if (noted.length === 0 && fitting > 0 && services.length > fitting)
+      shown[fitting - 1] += ` +${services.length - fitting}`;
+    const lines = [format.short(machine.name, mesh.machines.keys()), ...(problem === "" ? shown : [problem])];
     const point = this.#point(machine.name);
     const around = { ...point, distance: this.#radius(machine.name) + 4, angle: this.#freeAngle(point) };
     const box = this.space.place(lines, around, isNeeded);
     if (box === undefined) return undefined;
     const top = box.y - (LINE_HEIGHT * (lines.length - 1)) / 2;
     return h(
-        'g',
-        {class: `label ${mesh.shownState(machine)}`},
-        lines.map(
-            (line, i) =>
-                h('text', {
-                    class: i === 0 ? 'name' : 'detail',
-                    x: rounded(box.x),
-                    y: rounded(top + i * LINE_HEIGHT)
-                },
-                  line),
-            ),
+      "g",
+      { class: `label ${mesh.shownState(machine)}` },
+      lines.map((line, i) =>
+        h("text", { class: i === 0 ? "name" : "detail", x: rounded(box.x), y: rounded(top + i * LINE_HEIGHT) }, line),
+      ),
     );
   }
 
@@ -248,9 +230,9 @@ export class Drawing {
     const hubDegree = 2 * degrees[degrees.length >> 1] + 2;
     // In a crowded picture, only the machines that matter have labels.
     const rank = (/** @type {Machine} */ machine) =>
-        (machine.name === focused || this.marked.has(machine.name) ? 2000 : 0) +
-        (mesh.shownState(machine) === 'down' ? 1000 : 0) +
-        (this.neighbours.get(machine.name)?.length ?? 0);
+      (machine.name === focused || this.marked.has(machine.name) ? 2000 : 0) +
+      (mesh.shownState(machine) === "down" ? 1000 : 0) +
+      (this.neighbours.get(machine.name)?.length ?? 0);
     const labels = machines
       .filter((machine) => this.room > 90 || rank(machine) >= hubDegree)
       .sort((a, b) => rank(b) - rank(a))

@@ -29,16 +29,13 @@ export function age(milliseconds) {
 
 /** Both ends of a name, unless another name has the same ends. @param {string} name @param {Iterable<string>} all */
 export function short(name, all) {
-    const ends = (/** @type {string} */ text) =>
-        (text.length > 28 ? `${text.slice(0, 15)}…${text.slice(-12)}` : text);
-    const text = ends(name);
-    return text !== name && [...all].some((other) => other !== name && ends(other) === text) ?
-        name :
-        text;
+  const ends = (/** @type {string} */ text) => (text.length > 28 ? `${text.slice(0, 15)}…${text.slice(-12)}` : text);
+  const text = ends(name);
+  return text !== name && [...all].some((other) => other !== name && ends(other) === text) ? name : text;
 }
 
 /** A number that people compare with their own count. @param {number} value */
-export const exact = (value) => (value < 1_000_000 ? value.toLocaleString('en') : count(value));
+export const exact = (value) => (value < 1_000_000 ? value.toLocaleString("en") : count(value));
 
 /** Sorts `m-2` before `m-10`. */
 export const byName = new Intl.Collator("en", { numeric: true }).compare;

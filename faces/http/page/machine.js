@@ -39,7 +39,9 @@ export class Machine {
     this.failures = 0;
   }
 
-  get hasRates() { return this.#samples.length > 1; }
+  get hasRates() {
+    return this.#samples.length > 1;
+  }
 
   /** How much a counter grows in a second. @param {(statistics: Statistics) => number} counter */
   rate(counter) {
@@ -69,8 +71,6 @@ export class Machine {
 
   /** @param {string} peer @param {"bytesIn" | "bytesOut" | "envelopesIn" | "envelopesOut"} counter */
   linkRate(peer, counter) {
-    return this.rate(({ terminals }) =>
-      terminals.reduce((sum, row) => sum + (row.peer === peer ? row[counter] : 0), 0),
-    );
+    return this.rate(({ terminals }) => terminals.reduce((sum, row) => sum + (row.peer === peer ? row[counter] : 0), 0));
   }
 }

@@ -66,8 +66,7 @@ export class Mesh {
     for (const { machineId, roles = [], pattern = "" } of graph.machines) {
       Object.assign(this.machine(machineId), { roles, pattern });
     }
-    for (const {machineId, roles} of graph.missing)
-        this.machine(machineId).roles = roles ?? this.machine(machineId).roles;
+    for (const { machineId, roles } of graph.missing) this.machine(machineId).roles = roles ?? this.machine(machineId).roles;
     for (const machine of this.machines.values()) {
       machine.isReachable = reachable.has(machine.name);
       const hasLeft = machine.pattern !== "" && !machine.isReachable;
@@ -91,17 +90,17 @@ export class Mesh {
 
   /** While the page is disconnected, this is the last known state. @param {Machine} machine @returns {State} */
   stateOf(machine) {
-      if (!machine.isReachable)
-          return 'down';
-      // In a large farm, the page can fall behind with its questions. That is no fault of a machine.
-      if (machine.heardAt > 0 && machine.failures < 2)
-          return 'up';
-      const now = this.machines.get(this.home)?.heardAt ?? Date.now();
-      return now - machine.heardAt < 1.5 * this.intervalMsOf(machine) + 2500 ? 'up' : 'stale';
+    if (!machine.isReachable) return "down";
+    // In a large farm, the page can fall behind with its questions. That is no fault of a machine.
+    if (machine.heardAt > 0 && machine.failures < 2) return "up";
+    const now = this.machines.get(this.home)?.heardAt ?? Date.now();
+    return now - machine.heardAt < 1.5 * this.intervalMsOf(machine) + 2500 ? "up" : "stale";
   }
 
   /** What the graph and the badges show. @param {Machine} machine @returns {State} */
-  shownState(machine) { return this.problem === '' ? this.stateOf(machine) : 'stale'; }
+  shownState(machine) {
+    return this.problem === "" ? this.stateOf(machine) : "stale";
+  }
 
   /** Machines whose statistics are fresh. */
   get answering() {
@@ -110,8 +109,7 @@ export class Mesh {
 
   /** The names of the others. */
   get silent() {
-      return this.sortedMachines.filter((machine) => this.stateOf(machine) !== 'up')
-          .map(({name}) => name);
+    return this.sortedMachines.filter((machine) => this.stateOf(machine) !== "up").map(({ name }) => name);
   }
 
   /** @returns {Link[]} */

@@ -32,9 +32,7 @@ function whatIf({ mesh, links }, failed) {
       i === 0 && machines.length > 4
         ? h("div", {}, `The other ${machines.length} machines`)
         : h("div", {}, ui.list(machines, ui.machineLink)),
-      ui.note(
-        lostServices.length === 0 ? "would lose no service" : ["would lose ", ui.list(lostServices, ui.serviceLink)],
-      ),
+      ui.note(lostServices.length === 0 ? "would lose no service" : ["would lose ", ui.list(lostServices, ui.serviceLink)]),
     );
   const content = ui.section(
     "If it fails",
@@ -67,10 +65,9 @@ function groupView({ mesh, grouped, place }) {
 }
 
 /** @param {NonNullable<Statistics["messages"]>} messages */
-const messagesNote = ({unsettled, resent, released, failed}) =>
-    unsettled + resent + released + failed > 0 &&
-    ui.note(`Messages from here: ${unsettled} unsettled, ${resent} resent, ${
-        released} redirected, ${failed} failed.`);
+const messagesNote = ({ unsettled, resent, released, failed }) =>
+  unsettled + resent + released + failed > 0 &&
+  ui.note(`Messages from here: ${unsettled} unsettled, ${resent} resent, ${released} redirected, ${failed} failed.`);
 
 /** @param {NonNullable<Statistics["outbox"]>} outbox */
 const outboxNote = ({ waiting, oldestMs, dead, orphans }) =>
@@ -92,75 +89,59 @@ export function machineView(context) {
   const own = listed.filter(({ a, b }) => a === machine || b === machine);
   const instances = mesh.instances.filter(({ machineId }) => machineId === name);
   return {
-      title: name,
-      marks: {selected: [name], cutOff: failure?.cutOff},
-      content: [
-          h('h1', {}, name, ui.badge(mesh.shownState(machine), machineText(mesh, machine) || 'up')),
-          h(
-              'p',
-              {class: 'actions'},
-              h('a', {href: href(['routes'], {at: name})}, 'Route table'),
-              h('a', {href: href(['events'], {at: name})}, 'Events'),
-              h('a', {href: href(['path'], {to: `router@${name}`})}, 'Path to it'),
-              ),
-          h(
-              'div',
-              {class: state !== 'up' && 'stale'},
-              statistics && ui.tiles([
-                  ['Messages/s', format.count(machine.messageRate)],
-                  [
-                      'Router CPU',
-                      format.percent(machine.rate(({process}) => process.cpuMicroseconds) / 1e6)
-                  ],
-                  ['Memory', format.bytes(statistics.process.residentBytes)],
-              ]),
-              statistics?.messages && messagesNote(statistics.messages),
-              statistics?.outbox && outboxNote(statistics.outbox),
-              statistics &&
-                  ui.note(`Version ${statistics.version}, running for ${
-                      format.age(statistics.uptimeMs)}.`),
-              ),
-          machine.roles.length > 0 && ui.note(`Roles: ${machine.roles.join(', ')}.`),
-          machine.pattern !== '' &&
-              ui.note('It is an ephemeral member of ', ui.machineLink(machine.pattern), '.'),
-          failure?.content,
-          ui.section(
-              'Links',
-              ui.table(
-                  ['To', 'State', '#Rate and round trip'], own,
-                  (link) =>
-                      [ui.linkLink(
-                           link.a.name, link.b.name, (link.a === machine ? link.b : link.a).name),
-                       ui.badge(link.state),
-                       link.state === 'up' || link.state === 'stale' ? linkText(link) : '–',
-  ]),
-              ),
-          state === 'up' && machine.directLinks.length > 0 &&
-              ui.section(
-                  'Direct links',
-                  ui.table(
-                      ['To', '#Round trip'], machine.directLinks,
-                      ({machineId, roundTripMicroseconds}) =>
-                          [ui.machineLink(machineId),
-                           roundTripMicroseconds === null ?
-                               '–' :
-                               format.microseconds(roundTripMicroseconds.smoothed),
-  ]),
-                  ),
-          ui.section(
-              'Services',
-              ui.table(
-                  ['Service', 'Health', '#Waiting', '#Errors'], instances,
-                  (instance) =>
-                      [ui.serviceLink(instance.name),
-                       ui.healthCell(instance),
-                       ...ui
-                           .loadCells(
-                               state === 'up' ? new Load().add(machine, instance.name) : undefined)
-                           .slice(1, 3),
-  ]),
-              ),
-      ],
+    title: name,
+    marks: { selected: [name], cutOff: failure?.cutOff },
+    content: [
+      h("h1", {}, name, ui.badge(mesh.shownState(machine), machineText(mesh, machine) || "up")),
+      h(
+        "p",
+        { class: "actions" },
+        h("a", { href: href(["routes"], { at: name }) }, "Route table"),
+        h("a", { href: href(["events"], { at: name }) }, "Events"),
+        h("a", { href: href(["path"], { to: `router@${name}` }) }, "Path to it"),
+      ),
+      h(
+        "div",
+        { class: state !== "up" && "stale" },
+        statistics &&
+          ui.tiles([
+            ["Messages/s", format.count(machine.messageRate)],
+            ["Router CPU", format.percent(machine.rate(({ process }) => process.cpuMicroseconds) / 1e6)],
+            ["Memory", format.bytes(statistics.process.residentBytes)],
+          ]),
+        statistics?.messages && messagesNote(statistics.messages),
+        statistics?.outbox && outboxNote(statistics.outbox),
+        statistics && ui.note(`Version ${statistics.version}, running for ${format.age(statistics.uptimeMs)}.`),
+      ),
+      machine.roles.length > 0 && ui.note(`Roles: ${machine.roles.join(", ")}.`),
+      machine.pattern !== "" && ui.note("It is an ephemeral member of ", ui.machineLink(machine.pattern), "."),
+      failure?.content,
+      ui.section(
+        "Links",
+        ui.table(["To", "State", "#Rate and round trip"], own, (link) => [
+          ui.linkLink(link.a.name, link.b.name, (link.a === machine ? link.b : link.a).name),
+          ui.badge(link.state),
+          link.state === "up" || link.state === "stale" ? linkText(link) : "–",
+        ]),
+      ),
+      state === "up" &&
+        machine.directLinks.length > 0 &&
+        ui.section(
+          "Direct links",
+          ui.table(["To", "#Round trip"], machine.directLinks, ({ machineId, roundTripMicroseconds }) => [
+            ui.machineLink(machineId),
+            roundTripMicroseconds === null ? "–" : format.microseconds(roundTripMicroseconds.smoothed),
+          ]),
+        ),
+      ui.section(
+        "Services",
+        ui.table(["Service", "Health", "#Waiting", "#Errors"], instances, (instance) => [
+          ui.serviceLink(instance.name),
+          ui.healthCell(instance),
+          ...ui.loadCells(state === "up" ? new Load().add(machine, instance.name) : undefined).slice(1, 3),
+        ]),
+      ),
+    ],
   };
 }
 
@@ -175,44 +156,42 @@ export function linkView(context) {
   const [later, earlier] = a.heardAt >= b.heardAt ? [a, b] : [b, a];
   const report = later.linkTo(earlier.name) ?? earlier.linkTo(later.name);
   // An end that doesn't dial lists no link that is down, and a dead one has not counted its own end.
-  const isCounted = state !== 'down' || report?.state === 'down';
+  const isCounted = state !== "down" || report?.state === "down";
   const title = `${a.name} – ${b.name}`;
   return {
-      title,
-      marks: {link: [a.name, b.name], cutOff: failure?.cutOff},
-      content: [
-          h('h1', {}, title, ui.badge(state, state === 'stale' ? `seen ${linkText(link)}` : state)),
-          h(
-              'div',
-              {class: state === 'stale' && 'stale'},
-              ui.tiles([
-                  ['Round trip', roundTrip === undefined ? '–' : format.microseconds(roundTrip)],
-                  ['Cost', `${report?.cost}${report?.penalty ? ` + ${report.penalty}` : ''}`],
-                  ['Times down', isCounted ? report?.down : `${(report?.down ?? 0) + 1} or more`],
-              ]),
-              ),
-          failure?.content,
-          ui.section(
-              'Traffic',
-              ui.table(
-                  ['From', 'Sees it', '#Messages/s', '#Bytes/s'],
-                  [
-                      [a, b],
-                      [b, a],
-                  ],
-                  ([from, to]) => mesh.stateOf(from) === 'up' ?
-                      [
-                          ui.machineLink(from.name),
-                          ui.badge(from.linkTo(to.name)?.state ?? 'down'),
-                          format.count(from.linkRate(to.name, 'envelopesOut')),
-                          format.bytes(from.linkRate(to.name, 'bytesOut')),
-                      ] :
-                      [
-                          ui.machineLink(from.name), ui.badge('stale', machineText(mesh, from)),
-                          '–', '–'
-                      ],
-                  ),
-              ),
-      ],
+    title,
+    marks: { link: [a.name, b.name], cutOff: failure?.cutOff },
+    content: [
+      h("h1", {}, title, ui.badge(state, state === "stale" ? `seen ${linkText(link)}` : state)),
+      h(
+        "div",
+        { class: state === "stale" && "stale" },
+        ui.tiles([
+          ["Round trip", roundTrip === undefined ? "–" : format.microseconds(roundTrip)],
+          ["Cost", `${report?.cost}${report?.penalty ? ` + ${report.penalty}` : ""}`],
+          ["Times down", isCounted ? report?.down : `${(report?.down ?? 0) + 1} or more`],
+        ]),
+      ),
+      failure?.content,
+      ui.section(
+        "Traffic",
+        ui.table(
+          ["From", "Sees it", "#Messages/s", "#Bytes/s"],
+          [
+            [a, b],
+            [b, a],
+          ],
+          ([from, to]) =>
+            mesh.stateOf(from) === "up"
+              ? [
+                  ui.machineLink(from.name),
+                  ui.badge(from.linkTo(to.name)?.state ?? "down"),
+                  format.count(from.linkRate(to.name, "envelopesOut")),
+                  format.bytes(from.linkRate(to.name, "bytesOut")),
+                ]
+              : [ui.machineLink(from.name), ui.badge("stale", machineText(mesh, from)), "–", "–"],
+        ),
+      ),
+    ],
   };
 }

@@ -52,8 +52,7 @@ export class Poller {
   async #askHome() {
     const statistics = await ask("statistics", {}, this.mesh.problem === "" ? 3000 : TIMEOUT_MS.most);
     // A router that stops closes its links first, which says nothing about the other machines.
-    if (statistics.state === 'ending')
-        throw new Error('the router stops');
+    if (statistics.state === "ending") throw new Error("the router stops");
     this.mesh.home = statistics.machineId;
     const home = this.mesh.machine(statistics.machineId);
     this.#add(home, statistics);

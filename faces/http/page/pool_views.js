@@ -1,7 +1,7 @@
 // The parts of the services' views that show worker pools.
 
 import { h } from "./dom.js";
-import {diagnosis} from './findings.js';
+import { diagnosis } from "./findings.js";
 import * as format from "./format.js";
 import { groupedRows } from "./groups.js";
 import * as ui from "./widgets.js";
@@ -15,11 +15,8 @@ const slotsText = ({ busy, slots }) => (slots === 0 ? String(busy) : `${busy} of
 const oldestWaiting = ({ waiting, oldestWaitingMs }) => (waiting > 0 ? format.age(oldestWaitingMs) : "–");
 
 /** @param {Worker} worker */
-const workerText =
-    ({host, program, pid, terminal, version}) => [host, program || (host ? '' : terminal),
-                                                  pid && `pid ${pid}`, version]
-                                                     .filter(Boolean)
-                                                     .join(', ');
+const workerText = ({ host, program, pid, terminal, version }) =>
+  [host, program || (host ? "" : terminal), pid && `pid ${pid}`, version].filter(Boolean).join(", ");
 
 /** @param {Context} context */
 function missingNotes({ mesh, pools }) {
@@ -55,7 +52,9 @@ export function poolsSection(context, filter) {
 function plot(samples, key, label) {
   const top = Math.max(0, ...samples.map((one) => one[key]));
   const span = (samples.at(-1)?.at ?? 0) - (samples[0]?.at ?? 0);
-  const points = samples.map((one) => `${(100 * (one.at - samples[0].at)) / (span || 1)},${99 - (90 * one[key]) / (top || 1)}`);
+  const points = samples.map(
+    (one) => `${(100 * (one.at - samples[0].at)) / (span || 1)},${99 - (90 * one[key]) / (top || 1)}`,
+  );
   return h(
     "figure",
     { class: key },
@@ -71,7 +70,8 @@ function plot(samples, key, label) {
 }
 
 /** @param {Sample[]} samples */
-const plots = (samples) => h("div", { class: "plots" }, plot(samples, "waiting", "waiting"), plot(samples, "rate", "jobs/s"));
+const plots = (samples) =>
+  h("div", { class: "plots" }, plot(samples, "waiting", "waiting"), plot(samples, "rate", "jobs/s"));
 
 /** Each pool on the first view. @param {Context} context @param {Map<string, Pool>} pools */
 export function workSection(context, pools) {
@@ -86,70 +86,55 @@ export function workSection(context, pools) {
 
 /** The queue and the workers of one pool. @param {Context} context @param {Pool} pool */
 export function poolSections(context, pool) {
-    const findings = diagnosis(context).value?.findings ?? [];
-    const isBroken = (/** @type {Worker} */ {machineId, service, terminal}) => findings.some(
-        (one) => one.severity !== 'note' && one.machineId === machineId &&
-            one.worker === `${service} ${terminal}`);
-    const rank = (/** @type {Worker} */ worker) =>
-        (isBroken(worker)          ? 0 :
-             worker.state === 'up' ? 2 :
-                                     1);
-    const filter = context.place.query.get('q') ?? '';
-    const workers =
-        pool.workers
-            .filter(
-                ({host, machineId, program}) =>
-                    `${host} ${machineId} ${program}`.toLowerCase().includes(filter.toLowerCase()))
-            .sort(
-                (a, b) => rank(a) - rank(b) || (b.failed ?? 0) - (a.failed ?? 0) ||
-                    format.byName(a.host, b.host));
-    return [
-        ui.section(
-            'Queue',
-            ui.tiles([
-                ['Jobs waiting', pool.waiting, pool.waiting > 0 && pool.slots === 0],
-                ['Oldest waiting', oldestWaiting(pool)],
-                ['Busy slots', slotsText(pool)],
-                [
-                    'Expected wait',
-                    pool.rate > 0 ? format.age((1000 * pool.waiting) / pool.rate) : '–'
-                ],
-            ]),
-            plots(context.pools.history.get(context.place.names[0]) ?? []),
-            missingNotes(context),
-            pool.queues.length > 0 &&
-                ui.table(
-                    ['Waiting at', '#Jobs', '#Size', '#Oldest'], pool.queues,
-                    (queue) =>
-                        [ui.machineLink(queue.machineId),
-                         queue.waiting,
-                         format.bytes(queue.waitingBytes),
-                         oldestWaiting(queue),
-    ]),
-            ),
-        ui.section(
-            'Workers',
-            pool.workers.length > 10 &&
-                ui.form(ui.textField('Filter', 'q', filter, {type: 'search'})),
-            ui.table(
-                ['Worker', 'State', '#Busy slots', '#Failed'], workers,
-                (worker) => [
-                    [
-                        ui.machineLink(worker.machineId),
-                        h('div', {class: 'reason'}, workerText(worker)),
-                    ],
-                    isBroken(worker) ? ui.badge('error', 'broken') : ui.badge(worker.state),
-                    [
-                        slotsText(worker),
-                        worker.busy > 0 &&
-                            h('div', {class: 'reason'}, `oldest ${format.age(worker.oldestJobMs)}`)
-                    ],
-                    worker.failed === undefined ?
-                        '–' :
-                        h('span', {class: worker.failed > 0 && 'bad'},
-                          `${worker.failed} of ${worker.failed + (worker.finished ?? 0)}`),
-    ],
-                'No worker is attached.'),
-            ),
-    ];
+  const findings = diagnosis(context).value?.findings ?? [];
+  const isBroken = (/** @type {Worker} */ { machineId, service, terminal }) =>
+    findings.some(
+      (one) => one.severity !== "note" && one.machineId === machineId && one.worker === `${service} ${terminal}`,
+    );
+  const rank = (/** @type {Worker} */ worker) => (isBroken(worker) ? 0 : worker.state === "up" ? 2 : 1);
+  const filter = context.place.query.get("q") ?? "";
+  const workers = pool.workers
+    .filter(({ host, machineId, program }) => `${host} ${machineId} ${program}`.toLowerCase().includes(filter.toLowerCase()))
+    .sort((a, b) => rank(a) - rank(b) || (b.failed ?? 0) - (a.failed ?? 0) || format.byName(a.host, b.host));
+  return [
+    ui.section(
+      "Queue",
+      ui.tiles([
+        ["Jobs waiting", pool.waiting, pool.waiting > 0 && pool.slots === 0],
+        ["Oldest waiting", oldestWaiting(pool)],
+        ["Busy slots", slotsText(pool)],
+        ["Expected wait", pool.rate > 0 ? format.age((1000 * pool.waiting) / pool.rate) : "–"],
+      ]),
+      plots(context.pools.history.get(context.place.names[0]) ?? []),
+      missingNotes(context),
+      pool.queues.length > 0 &&
+        ui.table(["Waiting at", "#Jobs", "#Size", "#Oldest"], pool.queues, (queue) => [
+          ui.machineLink(queue.machineId),
+          queue.waiting,
+          format.bytes(queue.waitingBytes),
+          oldestWaiting(queue),
+        ]),
+    ),
+    ui.section(
+      "Workers",
+      pool.workers.length > 10 && ui.form(ui.textField("Filter", "q", filter, { type: "search" })),
+      ui.table(
+        ["Worker", "State", "#Busy slots", "#Failed"],
+        workers,
+        (worker) => [
+          [ui.machineLink(worker.machineId), h("div", { class: "reason" }, workerText(worker))],
+          isBroken(worker) ? ui.badge("error", "broken") : ui.badge(worker.state),
+          [slotsText(worker), worker.busy > 0 && h("div", { class: "reason" }, `oldest ${format.age(worker.oldestJobMs)}`)],
+          worker.failed === undefined
+            ? "–"
+            : h(
+                "span",
+                { class: worker.failed > 0 && "bad" },
+                `${worker.failed} of ${worker.failed + (worker.finished ?? 0)}`,
+              ),
+        ],
+        "No worker is attached.",
+      ),
+    ),
+  ];
 }

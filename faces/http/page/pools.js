@@ -1,6 +1,6 @@
 // The worker pools of all routers, added up. They are read only while a view shows them.
 
-import {ask, Refusal} from './api.js';
+import { ask, Refusal } from "./api.js";
 import { byName } from "./format.js";
 
 /** @import { Machine } from "./machine.js" */
@@ -45,16 +45,12 @@ export class Pools {
   }
 
   /** Jobs per second. @param {Machine} machine @param {WorkerReport} worker */
-  #rateOf(machine, {service, terminal, finished = 0, failed = 0}) {
-      const recent = this.#recent.get(machine) ?? [];
-      if (recent.length < 2)
-          return 0;
-      const before =
-          recent[0].workers.find((one) => one.service === service && one.terminal === terminal);
-      const time = Math.max(1000, recent[recent.length - 1].at - recent[0].at);
-      return (1000 *
-              Math.max(0, finished + failed - (before?.finished ?? 0) - (before?.failed ?? 0))) /
-          time;
+  #rateOf(machine, { service, terminal, finished = 0, failed = 0 }) {
+    const recent = this.#recent.get(machine) ?? [];
+    if (recent.length < 2) return 0;
+    const before = recent[0].workers.find((one) => one.service === service && one.terminal === terminal);
+    const time = Math.max(1000, recent[recent.length - 1].at - recent[0].at);
+    return (1000 * Math.max(0, finished + failed - (before?.finished ?? 0) - (before?.failed ?? 0))) / time;
   }
 
   /**
@@ -73,8 +69,7 @@ export class Pools {
       while (recent.length > 2 && recent[1].at < Date.now() - RATE_MS) recent.shift();
       this.#recent.set(machine, recent);
     } catch (error) {
-        if (error instanceof Refusal)
-            answers.delete(machine.name);
+      if (error instanceof Refusal) answers.delete(machine.name);
     }
   }
 
@@ -97,7 +92,7 @@ export class Pools {
       }
       for (const worker of answer?.workers ?? []) {
         const pool = pools.get(worker.service) ?? emptyPool();
-        pool.workers.push({...worker, machineId, host: answer?.agent?.host ?? ''});
+        pool.workers.push({ ...worker, machineId, host: answer?.agent?.host ?? "" });
         pool.rate += this.#rateOf(machine, worker);
       }
     }
@@ -106,8 +101,7 @@ export class Pools {
 
   /** The machines that can be reached, but are missing from the sums. @param {Mesh} mesh */
   missing(mesh) {
-    const isCounted = (/** @type {Machine} */ machine) =>
-      mesh.stateOf(machine) === "up" && this.#answers.has(machine.name);
+    const isCounted = (/** @type {Machine} */ machine) => mesh.stateOf(machine) === "up" && this.#answers.has(machine.name);
     return mesh.sortedMachines.filter((machine) => machine.isReachable && !isCounted(machine)).map(({ name }) => name);
   }
 }

@@ -49,39 +49,36 @@ export const topicTraffic = (mesh) =>
 
 /** `*` stands for one part of a topic, and a last `**` for any number. @param {string} filter @param {string} topic */
 export function matches(filter, topic) {
-    const [wanted, parts] = [filter.split('/'), topic.split('/')];
-    const hasRest = wanted.at(-1) === '**';
-    const fits = hasRest ? parts.length >= wanted.length - 1 : parts.length === wanted.length;
-    return fits && wanted.every((part, i) => part === '*' || part === '**' || part === parts[i]);
+  const [wanted, parts] = [filter.split("/"), topic.split("/")];
+  const hasRest = wanted.at(-1) === "**";
+  const fits = hasRest ? parts.length >= wanted.length - 1 : parts.length === wanted.length;
+  return fits && wanted.every((part, i) => part === "*" || part === "**" || part === parts[i]);
 }
 
 /** The rates of single keys, from the counts in the answers of the last seconds. */
 export class KeyRates {
-    /** @type {Map<string, {at: number, messages: number}[]>} */
-    #samples = new Map();
+  /** @type {Map<string, {at: number, messages: number}[]>} */
+  #samples = new Map();
 
-    /** @template {Answers["topics"]} Answer @param {Answer} answer */
-    note(answer) {
-        const at = Date.now();
-        for (const [key, samples] of this.#samples)
-            if (at - samples[samples.length - 1].at > KEY_WINDOW_MS)
-                this.#samples.delete(key);
-        for (const {topic, messages} of answer.keys ?? []) {
-            const key = `${answer.machineId} ${topic}`;
-            const kept =
-                (this.#samples.get(key) ??
-                 []).filter((one) => at - one.at <= KEY_WINDOW_MS && one.messages <= messages);
-            this.#samples.set(key, [...kept, {at, messages}]);
-        }
-        return answer;
+  /** @template {Answers["topics"]} Answer @param {Answer} answer */
+  note(answer) {
+    const at = Date.now();
+    for (const [key, samples] of this.#samples)
+      if (at - samples[samples.length - 1].at > KEY_WINDOW_MS) this.#samples.delete(key);
+    for (const { topic, messages } of answer.keys ?? []) {
+      const key = `${answer.machineId} ${topic}`;
+      const kept = (this.#samples.get(key) ?? []).filter((one) => at - one.at <= KEY_WINDOW_MS && one.messages <= messages);
+      this.#samples.set(key, [...kept, { at, messages }]);
     }
+    return answer;
+  }
 
-    /** Undefined until two answers have had the key. @param {string} machine @param {string} topic */
-    of(machine, topic) {
-        const samples = this.#samples.get(`${machine} ${topic}`) ?? [];
-        const [first, last] = [samples[0], samples.at(-1)];
-        return last !== undefined && last.at - first.at >= 500 ?
-            (1000 * (last.messages - first.messages)) / (last.at - first.at) :
-            undefined;
-    }
+  /** Undefined until two answers have had the key. @param {string} machine @param {string} topic */
+  of(machine, topic) {
+    const samples = this.#samples.get(`${machine} ${topic}`) ?? [];
+    const [first, last] = [samples[0], samples.at(-1)];
+    return last !== undefined && last.at - first.at >= 500
+      ? (1000 * (last.messages - first.messages)) / (last.at - first.at)
+      : undefined;
+  }
 }

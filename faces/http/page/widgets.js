@@ -25,13 +25,13 @@ export const badge = (word, text = word) => h("span", { class: `badge ${TONES.ge
 /** @param {Content[]} content */
 export const note = (...content) => h("p", { class: "note" }, content);
 /** @param {string} name */
-export const machineLink = (name) => h('a', {href: href(['machine', name])}, name);
+export const machineLink = (name) => h("a", { href: href(["machine", name]) }, name);
 /** @param {{machineId: string, alike: unknown[]}} row of groupedRows() */
 export const groupLink = ({ machineId, alike }) => [machineLink(machineId), alike.length > 1 && ` (${alike.length})`];
 /** @param {string} name */
-export const serviceLink = (name) => h('a', {href: href(['service', name])}, name);
+export const serviceLink = (name) => h("a", { href: href(["service", name]) }, name);
 /** @param {string} a @param {string} b @param {string} text */
-export const linkLink = (a, b, text = `${a} – ${b}`) => h('a', {href: href(['link', a, b])}, text);
+export const linkLink = (a, b, text = `${a} – ${b}`) => h("a", { href: href(["link", a, b]) }, text);
 /** @param {string} title @param {Content[]} content */
 export const section = (title, ...content) => h("section", { "data-key": title }, h("h2", {}, title), content);
 
@@ -43,9 +43,7 @@ export function list(names, show) {
 
 /** Says whose figures a view lacks. @param {string} lead @param {string[]} machines */
 export const silentNote = (lead, machines) =>
-    h('div', {},
-      machines.length > 0 &&
-          note(`${lead} `, list(machines, machineLink), ': no answer comes from there.'));
+  h("div", {}, machines.length > 0 && note(`${lead} `, list(machines, machineLink), ": no answer comes from there."));
 
 /** @param {[string, Content, boolean?][]} figures each with its name, its value, and whether it is alarming */
 export function tiles(figures) {
@@ -60,27 +58,20 @@ export function tiles(figures) {
  * @param {Row[]} rows @param {(row: Row) => Content[]} cells @param {string} ifEmpty
  */
 export function table(columns, rows, cells, ifEmpty = "None.") {
-    if (rows.length === 0)
-        return ifEmpty !== '' && note(ifEmpty);
-    const classOf = (/** @type {number} */ i) => columns[i].startsWith('#') && 'number';
-    const head =
-        columns.map((name, i) => h('th', {class: classOf(i), scope: 'col'}, name.replace('#', '')));
-    const body =
-        rows.slice(0, ROWS_MAX)
-            .map(
-                (row) => h(
-                    'tr',
-                    {},
-                    cells(row).map(
-                        (cell, i) =>
-                            h('td', {class: classOf(i), 'data-label': columns[i].replace('#', '')},
-                              cell)),
-                    ),
-            );
-    return [
-        h('table', {}, h('thead', {}, h('tr', {}, head)), h('tbody', {}, body)),
-        rows.length > ROWS_MAX && note(`The first ${ROWS_MAX} of ${rows.length}.`),
-    ];
+  if (rows.length === 0) return ifEmpty !== "" && note(ifEmpty);
+  const classOf = (/** @type {number} */ i) => columns[i].startsWith("#") && "number";
+  const head = columns.map((name, i) => h("th", { class: classOf(i), scope: "col" }, name.replace("#", "")));
+  const body = rows.slice(0, ROWS_MAX).map((row) =>
+    h(
+      "tr",
+      {},
+      cells(row).map((cell, i) => h("td", { class: classOf(i), "data-label": columns[i].replace("#", "") }, cell)),
+    ),
+  );
+  return [
+    h("table", {}, h("thead", {}, h("tr", {}, head)), h("tbody", {}, body)),
+    rows.length > ROWS_MAX && note(`The first ${ROWS_MAX} of ${rows.length}.`),
+  ];
 }
 
 /**
@@ -119,24 +110,22 @@ export function loaded({ value, error, at }, show) {
   ];
 }
 
-export const LOAD_COLUMNS = ['#Calls/s', '#Waiting', '#Errors', '#Failed'];
+export const LOAD_COLUMNS = ["#Calls/s", "#Waiting", "#Errors", "#Failed"];
 
 /** @param {number | undefined} microseconds */
-export const timeText = (microseconds) => microseconds === undefined ? '–' :
-    microseconds === Infinity                                        ? 'over 1 min' :
-                                format.microseconds(microseconds);
+export const timeText = (microseconds) =>
+  microseconds === undefined ? "–" : microseconds === Infinity ? "over 1 min" : format.microseconds(microseconds);
 
 /** @param {Load | undefined} load @returns {Content[]} */
 export function loadCells(load) {
-    if (load === undefined)
-        return ['–', '–', '–', '–'];
-    const share = load.errorShare;
-    return [
-        format.count(load.calls),
-        format.exact(load.waiting),
-        share === undefined ? '–' : h('span', {class: share > 0 && 'bad'}, format.percent(share)),
-        h('span', {class: load.total.errors > 0 && 'bad'}, format.exact(load.total.errors)),
-    ];
+  if (load === undefined) return ["–", "–", "–", "–"];
+  const share = load.errorShare;
+  return [
+    format.count(load.calls),
+    format.exact(load.waiting),
+    share === undefined ? "–" : h("span", { class: share > 0 && "bad" }, format.percent(share)),
+    h("span", { class: load.total.errors > 0 && "bad" }, format.exact(load.total.errors)),
+  ];
 }
 
 /** @param {Instance} instance */

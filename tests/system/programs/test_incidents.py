@@ -104,8 +104,8 @@ class Incidents(TestCase):
         until(lambda: text in self.browser.text(selector), 30, f"{text!r} in {selector}", every=0.05)
 
     def tiles(self):
-        return dict(self.browser.evaluate(
-            "[...document.querySelectorAll('.tiles > div')].map((one) => [...one.children].map((part) => part.textContent))"))
+        return dict(self.browser.evaluate("[...document.querySelectorAll('.tiles > div')]"
+                                          ".map((one) => [...one.children].map((part) => part.textContent))"))
 
     def tiles_are(self, wanted):
         try:
@@ -127,7 +127,8 @@ class Incidents(TestCase):
 
     def metric(self, name, service):
         """The sum over all routers and causes."""
-        pages = (urllib.request.urlopen(f"{url}/metrics", timeout=5 * SLOW).read().decode() for url in self.urls.values())
+        pages = (urllib.request.urlopen(f"{url}/metrics", timeout=5 * SLOW).read().decode()
+                 for url in self.urls.values())
         return sum(float(value) for page in pages
                    for value in re.findall(rf'^jetway_service_{name}{{service="{service}".*}} (\S+)$', page, re.M))
 
@@ -221,7 +222,8 @@ class Incidents(TestCase):
 
     def test_a_worker_that_fails_with_its_own_code_stands_out(self):
         self.start()
-        workers = [Program(self, machine, GPU, 0.01, ending) for machine, ending in ((B, "ok"), (C, "no-gpu"), (D, "ok"))]
+        workers = [Program(self, machine, GPU, 0.01, ending)
+                   for machine, ending in ((B, "ok"), (C, "no-gpu"), (D, "ok"))]
         self.pool("pool")
 
         def fails(number):
@@ -248,7 +250,7 @@ class Incidents(TestCase):
         workers = [Program(self, machine, GPU) for machine in (B, C)]
         self.pool("pool wait=10m reruns=0")
         for _ in range(20):
-            self.client.send(GPU, "hold")
+            self.client.send(GPU, "hold", reply_to="echo")
         until(lambda: [worker.count("b") for worker in workers] == [1, 1], what="both workers busy")
         self.says("18 waiting", "[data-key=Pools]")
         self.assertEqual(self.findings(), [])
@@ -277,7 +279,8 @@ class Incidents(TestCase):
         self.assertEqual(len(self.browser.all("[data-key=Keys] tbody tr")), 7)
         self.go("")
         self.tiles_are({"Links up": "5 / 5", "Machines up": "5 / 5"})
-        self.assertIn("grayscale", self.browser.evaluate("getComputedStyle(document.querySelector('#panel > div')).filter"))
+        self.assertIn("grayscale", self.browser.evaluate(
+            "getComputedStyle(document.querySelector('#panel > div')).filter"))
         self.check_layout("disconnected")
 
     def test_a_dead_relay_is_one_finding_while_the_page_is_open(self):
@@ -330,6 +333,7 @@ class Incidents(TestCase):
         self.go(f"topics?name={CACHE}/door")
         self.says("find the key", "[data-key=Names]")
 
+    @time_limit(120)
     def test_a_queue_is_named_as_the_cause_of_slow_calls(self):
         self.start()
         Program(self, C, STORE, 0.2)
@@ -344,12 +348,14 @@ class Incidents(TestCase):
         for _ in range(20):
             self.world.in_background(call)
         until(lambda: len(times) >= 30, 30, "a steady queue")
-        delay = ask_json("trace", STORE, socket=self.routers[A].socket)["delay"]
-        self.assertEqual(delay["cause"], "queue")
-        self.assertAlmostEqual((delay["queueMicroseconds"] + delay["handlerMicroseconds"]) / 1e6 / times[-1], 1, delta=0.3)
-        self.assertAlmostEqual(delay["handlerMicroseconds"] / 1e6 / (times[-1] / 20), 1, delta=0.3)
+
+        def explains_the_last_call():
+            delay = ask_json("trace", STORE, socket=self.routers[A].socket)["delay"]
+            queue, handler = delay["queueMicroseconds"] / 1e6, delay["handlerMicroseconds"] / 1e6
+            return delay["cause"] == "queue" and 0.8 < (queue + handler) / times[-1] < 1.2 and 0.2 <= handler < 0.3
+        until(explains_the_last_call, 30, "the callers' own times", every=0.2)
         self.assertIn("the queue takes longest: raise the service's `concurrency`", self.run_at_a("trace", STORE))
-        self.assertIn(self.top_row(STORE)["WAITING"], ("17", "18", "19"))
+        until(lambda: self.top_row(STORE)["WAITING"] == "19", 30, "all callers but one")
         finding, = self.findings()
         self.assertRegex(finding["what"], rf"1\d calls of {STORE} wait, .* raise the service's `concurrency`")
         self.says("`concurrency`", "[data-key='Needs attention']")

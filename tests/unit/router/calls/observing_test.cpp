@@ -139,6 +139,54 @@ TEST_SUITE("router.observing") {
         CHECK(names_after({"five"}) == "(others)=2 five=1 two=1 ");
     }
 
+    TEST_CASE("a misspelt name has a meter only while there is room, and loses it first") {
+        Mesh mesh;
+        mesh.add("a", {}, [](Options& options) { options.metered_services = 2; });
+        mesh.service("a", {"db"});
+        Peer& caller = mesh.service("a");
+        for (const char* name : {"one", "one", "router@b", "client-7@a", "two", "three", "db"}) {
+            caller.send(name);
+            mesh.wait(seconds(30));
+        }
+        const auto meters = mesh["a"].calls().meters().read(mesh.now);
+        REQUIRE(meters.size() == 2);
+        CHECK(meters.at("db").delivered == 1);
+        CHECK(meters.at("two").refusals[static_cast<std::size_t>(Refusal::no_route)] == 1);
+        CHECK_FALSE(meters.at("two").is_offered);
+    }
+
+    TEST_CASE("recent figures have the last 30 s, and nothing that is older than 90 s") {
+        for (const int interval : {1, 7, 29, 31, 59, 61, 200}) {
+            Figures figures;
+            const base::Instant start = base::Instant{} + seconds(1'000);
+            for (int now = 0; now < 1'000; ++now) {
+                if (now % interval == 0) {
+                    figures.add(Figure::handled, 1, start + seconds(now));
+                }
+                const auto within = [&](int age) {
+                    return static_cast<std::uint64_t>(now / interval + 1 -
+                                                      (now < age ? 0 : (now - age) / interval + 1));
+                };
+                const std::uint64_t recent = figures.recent(Figure::handled, start + seconds(now));
+                REQUIRE(recent >= within(30));
+                REQUIRE(recent <= within(90));
+            }
+        }
+    }
+
+    TEST_CASE("a machine that has lost its route is remembered for a day, with its services") {
+        Mesh mesh;
+        line(mesh);
+        mesh.service("c", {"db"});
+        mesh.wait(seconds(1));
+        mesh.kill("c");
+        mesh.wait(seconds(60));
+        const Reachability& machines = mesh["a"].forwarding().availability.machines();
+        CHECK(machines.absent(mesh.now + std::chrono::hours(23)).at("c").services ==
+              std::vector<std::string>{"db"});
+        CHECK(machines.absent(mesh.now + std::chrono::hours(24)).empty());
+    }
+
     TEST_CASE("each router on the path has a span for the sampled share") {
         Mesh mesh;
         line(mesh, sampling(100'000), sampling(100'000));

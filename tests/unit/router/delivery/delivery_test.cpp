@@ -36,8 +36,10 @@ struct LastRouter {
     Connection& client = *connections.open(options.terminal, "new", terminal::Type::local,
                                            {.peer_address = "peer"}, now);
     Availability availability{options, table};
-    Inflows inflows{options, connections, table, availability,
-                    [](const Inflow&, const envelope::Receipt&, base::Instant) {}};
+    ServiceMeters meters{options.metered_services};
+    Inflows inflows{options, connections,
+                    table,   availability,
+                    meters,  [](const Inflow&, const envelope::Receipt&, base::Instant) {}};
 };
 
 TEST_SUITE("router.delivery") {
