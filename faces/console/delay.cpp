@@ -50,16 +50,16 @@ envelope::Json delay_json(std::uint64_t network_microseconds, const Account& acc
 }
 
 std::string delay_text(const envelope::Json& delay) {
-    const auto time = [&delay](const std::string& part) {
+    const auto part_text = [&delay](const std::string& part) {
         const std::string key = part + "Microseconds";
         return part + " " +
                (delay[key].is_number() ? format_time(number_at(delay, key)) : "unknown");
     };
     const std::uint64_t calls = number_at(delay, "calls");
-    std::string text =
-        "a call's time: " + time("network") + ", " +
-        (delay["serviceMicroseconds"].is_number() ? time("service")
-                                                  : time("queue") + ", " + time("handler"));
+    std::string text = "a call's time: " + part_text("network") + ", " +
+                       (delay["serviceMicroseconds"].is_number()
+                            ? part_text("service")
+                            : part_text("queue") + ", " + part_text("handler"));
     text += calls > 0 ? " (from " + format_plural(calls, "call") + " of the last minute)\n"
                       : " (no call was timed in the last minute)\n";
     if (number_at(delay, "waiting") + number_at(delay, "running") > 0) {

@@ -1,6 +1,7 @@
 #include "faces/console/doctor.h"
 
 #include <algorithm>
+#include <functional>
 #include <map>
 #include <nlohmann/json.hpp>
 #include <set>
@@ -214,7 +215,7 @@ private:
         }
     }
 
-    // All its links have one cause, so they share a finding. A router that dials knows most.
+    // All its links have one cause, so they share a finding. The routers that dial know most.
     void links_to_unreachable(const RouterAnswers& gone) {
         std::vector<std::pair<std::string, const Json*>> links;
         for (const RouterAnswers& router : routers_) {
@@ -225,22 +226,16 @@ private:
                 }
             }
         }
-        std::ranges::stable_partition(
-            links, [](const auto& one) { return !text_at(*one.second, "address").empty(); });
-        link_down(links.front().first, gone.machine, *links.front().second);
-        std::vector<std::string> others;
-        for (const auto& [machine, row] : std::span(links).subspan(1)) {
-            others.push_back(machine);
+        const auto is_dialled = [](const auto& one) {
+            return !text_at(*one.second, "address").empty();
+        };
+        if (std::ranges::any_of(links, is_dialled)) {
+            std::erase_if(links, std::not_fn(is_dialled));
         }
-        std::string& what = found_.back().what;
-        if (what.ends_with('?')) {
-            what.insert(
-                what.rfind(": is its router"),
-                others.empty() ? "" : ", and its links to " + some_names(others) + " are down");
-        }
-        const std::size_t end = what.size();
-        if (running_.add_fate(gone, found_.back()) && what[end - 1] == '?') {
-            what.erase(end, 1);
+        for (const auto& [machine, row] : links) {
+            link_down(machine, gone.machine, *row);
+            found_.back().kind = "links to " + gone.machine;
+            running_.add_fate(gone, found_.back());
         }
     }
 

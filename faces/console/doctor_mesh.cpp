@@ -220,12 +220,15 @@ bool RunningServices::add_fate(const RouterAnswers& gone, Finding& finding) cons
     for (const std::string& service : services_of_member(gone)) {
         (names_.contains(service) ? elsewhere : lost).insert(service);
     }
+    const auto add = [&what = finding.what](const std::string& sentence) {
+        what += (what.ends_with('?') ? " " : ". ") + sentence;
+    };
     if (!lost.empty()) {
         finding.severity = Finding::Severity::error;
-        finding.what += ". These services went with it: " + some_names(lost);
+        add("These services went with it: " + some_names(lost));
     }
     if (!elsewhere.empty()) {
-        finding.what += ". These services still run elsewhere: " + some_names(elsewhere);
+        add("These services still run elsewhere: " + some_names(elsewhere));
     }
     return !lost.empty() || !elsewhere.empty();
 }

@@ -54,8 +54,7 @@ std::vector<PoolTroubles::Trouble> PoolTroubles::of(const std::string& machine,
     for (const envelope::Json& worker : list_at(answer, "workers")) {
         const std::string program = program_text(worker);
         const std::string name = "the worker " + text_at(worker, "terminal") + "@" + machine +
-                                 " of " + text_at(worker, "service") +
-                                 (program.empty() ? "" : " (" + program + ")");
+                                 " of " + text_at(worker, "service");
         const std::size_t before = all.size();
         if (const std::uint64_t hung = number_at(worker, "hung"); hung > 0) {
             all.push_back({name + " hangs in " + format_plural(hung, "job") +
@@ -81,6 +80,7 @@ std::vector<PoolTroubles::Trouble> PoolTroubles::of(const std::string& machine,
                  false});
         }
         if (all.size() > before) {
+            all.back().what += program.empty() ? "" : " (" + program + ")";
             all.back().worker = text_at(worker, "service") + " " + text_at(worker, "terminal");
         }
     }

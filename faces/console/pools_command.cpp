@@ -206,14 +206,13 @@ private:
             pools.add({name, count(row, "waiting"), age(row, "waiting", "oldestWaitingMs"),
                        count(row, "busy"), count(row, "slots")});
         }
-        std::vector<Column> columns{"POOL", "MACHINE", "WORKER",     "VERSION",  "STATE",
-                                    "BUSY", "SLOTS",   "OLDEST JOB", "FINISHED", "FAILED"};
+        std::vector<Column> columns{"POOL",  "MACHINE",    "WORKER",   "VERSION", "STATE",  "BUSY",
+                                    "SLOTS", "OLDEST JOB", "FINISHED", "FAILED",  "PROGRAM"};
         const bool has_agents = std::ranges::any_of(
             workers_, [](const auto& one) { return one.second.contains("host"); });
         if (has_agents) {
             AgentClaims::add_columns(columns);
         }
-        columns.emplace_back("PROGRAM");
         Table workers(std::move(columns));
         for (const auto& [place, row] : workers_) {
             const std::string state = text_at(row, "state");
@@ -226,11 +225,11 @@ private:
                                     count(row, "slots"),
                                     age(row, "busy", "oldestJobMs"),
                                     count(row, "finished"),
-                                    count(row, "failed")};
+                                    count(row, "failed"),
+                                    program_text(row)};
             if (has_agents) {
                 AgentClaims(row).add_to(cells);
             }
-            cells.emplace_back(program_text(row));
             workers.add(std::move(cells));
         }
         std::string text =

@@ -1,4 +1,4 @@
-"""What the page, `top`, `ledger`, `trace`, `doctor` and the metrics say in an incident, beside the programs' own counts.
+"""What the page, the commands and the metrics say in an incident, beside the programs' own counts.
 
 With JETWAY_SCREENSHOTS=FOLDER, each test saves its view at two widths and in both colour schemes.
 With JETWAY_LONG_NAMES=1, machines and services have names of 50 characters.
@@ -242,8 +242,8 @@ class Incidents(TestCase):
         self.browser.evaluate("document.querySelector('[data-key=Workers]').scrollIntoView({block: 'center'})")
         self.check_layout("worker")
         self.assertIn(f"handler.py, pid {workers[1].process.pid}", self.run_at_a("pools"))
-        self.assertIn(f"(handler.py, pid {workers[1].process.pid}) has answered its last {failed} jobs with an error",
-                      self.run_at_a("doctor"))
+        self.assertRegex(self.run_at_a("doctor"),
+                         rf"its last {failed} jobs with an error .* \(handler.py, pid {workers[1].process.pid}\)")
 
     def test_a_queue_without_workers_needs_attention(self):
         self.start()

@@ -83,7 +83,7 @@ class WebPage(TestCase):
         if LONG:
             print(f"\na cut link was shown after {time.monotonic() - began:.2f} s")
             self.assertLess(time.monotonic() - began, 2 * SLOW)
-        self.says("The link b – c")
+        self.says("neighbours --at", "[data-key='Needs attention']")
         self.wire.resume()
         self.shows(f"{link}.up")
 
@@ -170,7 +170,7 @@ class WebPage(TestCase):
         until(lambda: client.request("newcomer", 1) and "0 %" in self.browser.text(".tiles"), 30, "a rate", every=0.05)
         self.routers["d"].kill()
         self.go("doctor")
-        self.says("error", "tbody")
+        self.says("error", ".problems")
 
         def agrees():
             printed = run_jetway("doctor", "--json", socket=self.routers["a"].socket).stdout
@@ -293,7 +293,7 @@ class WebPageOfAJoinedMesh(JoinedMesh):
         browser = Browser()
         self.addCleanup(browser.close)
         browser.open(f"http://{address}/ui")
-        until(lambda: "db at storeits machine is missing" in browser.text(), 30, "the lost service", every=0.05)
+        until(lambda: "These services went with it: db" in browser.text(), 30, "the lost service", every=0.05)
         self.assertEqual(browser.all(".machine.down", "data-machine"), ["store"])
         self.assertIn("Services up0 / 1", browser.text())
         self.assertEqual(browser.errors, [])

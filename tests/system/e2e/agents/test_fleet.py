@@ -107,5 +107,5 @@ class Fleet(FleetMesh):
         for agent in agents:
             self.assertEqual(agent.end(), 0)
         draws()
-        shows("", "No link is down")
+        shows("", "Needs attentionNothing.")
         self.assertEqual(page.errors, [])

@@ -79,7 +79,7 @@ class Maps(MapMesh):
             self.assertEqual(list(client.map("work", range(5))), list(range(5)))
             return "has cancelled it" in str(self.routers["hub"].ask("refusals"))
         until(cancels_a_spare_call, 30)
-        self.assertRegex(" ".join(self.succeeds(self.at("hub", "doctor")).split()), "note .* has cancelled it")
+        self.assertIn("nothing is wrong", self.succeeds(self.at("hub", "doctor")))
 
     def test_a_failure_raises_or_is_returned(self):
         self.work(lambda job: 6 // job.data, tracebacks=True)

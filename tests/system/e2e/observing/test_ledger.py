@@ -45,8 +45,9 @@ class Ledger(TestCase):
         self.assertIn("every number adds up", done.stdout)
         rows = {tuple(line.split()[:2]): line.split() for line in done.stdout.splitlines() if line}
         self.assertEqual(rows["db", "c"][2:4], ["50", "50"])
-        self.assertIn("no-route", " ".join(rows["nobody", "a"]))
-        self.assertIn("no-route", " ".join(rows["nobody", "c"]))
+        # Each call counts once, at the router that gives it up.
+        self.assertIn("no-route 2", " ".join(rows["nobody", "a"]))
+        self.assertNotIn(("nobody", "c"), rows)
         # Counters stay correct when connections come and go.
         for _ in range(5):
             self.routers["a"].client("web").request("db", 1)
