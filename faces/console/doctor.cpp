@@ -433,9 +433,8 @@ private:
 
     void refusals(const RouterAnswers& router) {
         for (const Json& row : list_at(router.refusals, "refusals")) {
-            // A map cancels its spare calls, or leaves them behind.
-            const bool is_withdrawn =
-                text_at(row, "code") == "timeout" && cause_at(row).code == base::cause::caller_gone;
+            // A map cancels its spare calls, or leaves them behind. A late answer counts as a timeout.
+            const bool is_withdrawn = cause_at(row).code == base::cause::caller_gone;
             if (number_at(row, "lastMs") > recent_ms || is_withdrawn ||
                 is_refusal_of_departure(row) || NormalTrouble::is_lost_question(row)) {
                 continue;
@@ -471,9 +470,7 @@ private:
                 what += "; if that should be allowed, change the rule in the deployment file";
                 what += is_shared ? " or in mesh.yml" : "";
             }
-            // A caller may end before its answer comes.
-            const bool is_harmless =
-                cause == base::cause::caller_gone || is_early_call(router, row);
+            const bool is_harmless = is_early_call(router, row);
             add((by_rule && !is_question) || code == "overloaded" ? Severity::error
                 : is_harmless || is_question                      ? Severity::note
                                                                   : Severity::warning,

@@ -114,7 +114,8 @@ private:
             const Account account(object_at(service, "account"));
             Json handlers = Json::object();
             for (const auto& [key, count] :
-                 {std::pair("handled", number_at(service, "handled")),
+                 {std::pair("handled", service.contains("account") ? account.total.handled
+                                                                   : number_at(service, "handled")),
                   {"failed", std::max(account.total.errors, number_at(service, "failed"))},
                   {"waiting", account.waiting},
                   {"running", account.running},

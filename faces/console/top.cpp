@@ -114,6 +114,7 @@ Json service_rates(const Span& span, const Json& after) {
         const std::uint64_t ended =
             account.total.ended() - std::min(account.total.ended(), then.total.ended());
         if (account.waiting + account.running + account.recent.ended() + ended > 0 ||
+            account.recent.queue_microseconds > 0 ||
             (account.total.errors > 0 && number_at(now, "lastErrorMs") < day_ms)) {
             rows.emplace_back(now)["callsPerSecond"] =
                 std::round(static_cast<double>(ended) / span.seconds() * 10) / 10;
@@ -134,14 +135,18 @@ Json service_table(const std::vector<Json>& routers) {
     }
     Json rows = Json::array();
     for (const auto& [name, sum] : sums) {
-        const auto& [account, rate] = sum;
+        const Account& account = sum.first;
         rows.push_back({{"name", name},
                         {"up", account.up},
-                        {"rate", rate},
+                        {"rate", sum.second},
                         {"waiting", account.waiting},
+                        {"oldest", account.waiting > account.durable
+                                       ? format_time(1'000 * account.oldest_waiting_ms)
+                                       : ""},
                         {"running", account.running},
                         {"queue", format_time(account.recent.mean_queue())},
-                        {"handler", format_time(account.recent.mean_handler())},
+                        {"handler", format_time(account.recent.mean_handler().or_else(
+                                        [&account] { return account.recent.mean_response(); }))},
                         {"handled", account.total.handled},
                         {"failed", account.total.errors}});
     }
@@ -320,6 +325,7 @@ std::string top_text(const std::vector<Json>& routers, bool colour, std::size_t 
                                  {"INSTANCES", "up", Form::count},
                                  {"CALLS/s", "rate", Form::rate},
                                  {"WAITING", "waiting", Form::count},
+                                 {"OLDEST", "oldest", Form::number},
                                  {"RUNNING", "running", Form::count},
                                  {"IN QUEUE", "queue", Form::number},
                                  {"IN HANDLER", "handler", Form::number},

@@ -121,6 +121,8 @@ public:
     virtual void refuse_job(Transit& job, Refusal refusal, const base::Reason& why,
                             base::Instant now) = 0;
     // Counts a refusal, but sends no error: the envelope goes back to its router, or is a repeat.
+    // For the account of a job that has left its queue, and fails without an answer.
+    virtual void count_failed_job(std::string_view service, Refusal why, base::Instant now) = 0;
     virtual void drop_job(const Transit& job, Refusal refusal, base::Instant now) = 0;
     // Chooses an instance by the policy of the answer's destination.
     virtual Receiver choose_receiver(Transit& answer, base::Instant now) = 0;

@@ -32,8 +32,8 @@ void Figures::add_past(Figure figure, base::Instant then, base::Instant now) {
     add(figure, 1, now);
     last_at_ = last;
     if (now >= then + 2 * period) {
-        ++before_this_period_[static_cast<std::size_t>(figure)];
-        ++before_last_period_[static_cast<std::size_t>(figure)];
+        ++before_this_period_[std::to_underlying(figure)];
+        ++before_last_period_[std::to_underlying(figure)];
     }
 }
 
@@ -41,7 +41,7 @@ std::uint64_t Figures::recent(Figure figure, base::Instant now) const {
     const Sums& before = now >= turned_at_ + 2 * period ? total_
                          : now >= turned_at_ + period   ? before_this_period_
                                                         : before_last_period_;
-    return total(figure) - before[static_cast<std::size_t>(figure)];
+    return total(figure) - before[std::to_underlying(figure)];
 }
 
 void ServiceMeter::add_response_time(base::Instant began, base::Instant now) {
@@ -69,7 +69,7 @@ void ServiceMeter::add_past_timeout(base::Instant then, base::Instant now) {
 }
 
 void ServiceMeter::add_refusal(Refusal refusal, base::Instant now) {
-    ++refusals[static_cast<std::size_t>(refusal)];
+    ++refusals[std::to_underlying(refusal)];
     add_error(refusal == Refusal::timeout     ? Figure::timed_out
               : refusal == Refusal::link_lost ? Figure::lost
                                               : Figure::refused,

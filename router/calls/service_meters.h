@@ -12,6 +12,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "base/bytes.h"
@@ -42,11 +43,11 @@ public:
         if (now >= turned_at_ + period) {
             turn(now);
         }
-        total_[static_cast<std::size_t>(figure)] += amount;
+        total_[std::to_underlying(figure)] += amount;
         last_at_ = now;
     }
     void add_past(Figure figure, base::Instant then, base::Instant now);
-    std::uint64_t total(Figure figure) const { return total_[static_cast<std::size_t>(figure)]; }
+    std::uint64_t total(Figure figure) const { return total_[std::to_underlying(figure)]; }
     std::uint64_t recent(Figure figure, base::Instant now) const;
     base::Instant last_at() const { return last_at_; }
 
@@ -69,6 +70,7 @@ struct ServiceMeter {
     std::uint64_t sent = 0;         // answers
     std::uint64_t discarded = 0;    // after their delivery, without an end of their handler
     std::uint64_t open_connections = 0;
+    std::uint64_t open_requests = 0;  // on those, in HTTP
     std::uint64_t bytes_in = 0;  // to the service
     std::uint64_t bytes_out = 0;
     Figures figures;

@@ -6,6 +6,7 @@
 
 #include "router/control/answers.h"
 #include "router/outbox/outbox.h"
+#include "router/table/queueing.h"
 
 namespace jetway::router {
 
@@ -46,6 +47,22 @@ public:
         for (const auto& [service, backlog] : router.farm.pools().backlogs()) {
             add_waiting(service, backlog.jobs, backlog.oldest);
         }
+        forwarding.delivery.outflows().for_each_busy([this](const Outflow& flow) {
+            if (flow.has_messages && !router_.forwarding.availability.is_reachable(flow.machine)) {
+                OpenCalls* calls = add_waiting(flow.lane->destination, flow.sent.size(),
+                                               flow.is_kept ? router_.now : flow.sound_at);
+                if (calls != nullptr && flow.is_kept) {
+                    calls->durable += flow.sent.size();
+                }
+            }
+        });
+        router.farm.pools().running().jobs().for_each([this](const PoolJob& job) {
+            const Connection* worker = router_.connections.find(job.worker);
+            const bool is_unreported = worker != nullptr && !worker->forwarding.backlog.is_reported;
+            if (OpenCalls* calls = is_unreported ? of(job.service) : nullptr) {
+                ++calls->running;
+            }
+        });
         if (router.outbox != nullptr) {
             for (const auto& [id, queue] : router.outbox->queues()) {
                 const std::uint64_t stored = queue.stocks()[outbox::Shelf::waiting].count;
@@ -123,7 +140,8 @@ Json figures_json(const Read& read) {
 std::size_t instances_up(const RouteTable& table, std::string_view name) {
     const ServiceEntry* service = table.service(name);
     const auto is_up = [&table](const Offer& offer) {
-        return offer.up() && table.machine_at(offer.machine).reachable();
+        const bool has_worker = offer.reach != nullptr && is_pooled(offer);  // which is listed, too
+        return offer.up() && !has_worker && table.machine_at(offer.machine).reachable();
     };
     return service != nullptr
                ? static_cast<std::size_t>(std::ranges::count_if(service->offers, is_up))
@@ -142,7 +160,7 @@ Json account_json(const RouterState& router, std::string_view name, const Servic
         figures_json([&](Figure figure) { return meter.figures.recent(figure, router.now); });
     row["waiting"] = open.waiting;
     row["durable"] = open.durable;
-    row["running"] = open.running;
+    row["running"] = open.running + meter.open_requests;
     row["oldestWaitingMs"] = base::to_microseconds(open.longest_wait) / 1'000;
     row["up"] = instances_up(router.forwarding.table(), name);
     row["pool"] = router.farm.pools().policy_of(name) != nullptr;

@@ -76,7 +76,8 @@ Json service_rows(const RouterState& router) {
                         {"queuedBytes", sums.queued_bytes},
                         {"refused", refusals(meter.refusals)},
                         {"pending", sums.pending},
-                        {"handled", meter.figures.total(Figure::handled)},
+                        {"handled", meter.figures.total(Figure::handled) +
+                                        meter.figures.total(Figure::failed)},
                         {"failed", meter.figures.total(Figure::failed)},
                         {"discarded", meter.discarded},
                         {"account", sums.account}});

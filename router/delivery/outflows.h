@@ -116,6 +116,12 @@ public:
     // True if a message is on its way to a machine that can be reached.
     bool has_messages_under_way() const;
     std::size_t unsettled() const;
+    template <typename Visit>
+    void for_each_busy(const Visit& visit) const {
+        for (const FlowId id : busy_) {
+            visit(flows_.at(id));
+        }
+    }
     std::size_t bytes() const { return bytes_; }
 
     // For a router that stops: fails a message that is still here, if it is wanted.

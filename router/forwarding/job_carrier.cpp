@@ -34,6 +34,13 @@ void JobCarrier::refuse_job(Transit& job, Refusal refusal, const base::Reason& w
                  [&] { of_.refuser.refuse(job, refusal, why.text, now, why.cause); });
 }
 
+void JobCarrier::count_failed_job(std::string_view service, Refusal why, base::Instant now) {
+    if (const auto meter = of_.calls.meters().find(of_.table(), service)) {
+        meter->add_error(why == Refusal::timeout ? Figure::timed_out : Figure::lost,
+                         refusal_code(why), now);
+    }
+}
+
 void JobCarrier::drop_job(const Transit& job, Refusal refusal, base::Instant now) {
     of_.end_wait(job.arrived, now, [&] { of_.refuser.drop(refusal); });
     if (job.delivery.report_to.is_set() && !of_.calls.farm().owns(job.job)) {

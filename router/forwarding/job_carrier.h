@@ -21,6 +21,7 @@ public:
                   base::Instant now) override;
     void refuse_job(Transit& job, Refusal refusal, const base::Reason& why,
                     base::Instant now) override;
+    void count_failed_job(std::string_view service, Refusal why, base::Instant now) override;
     void drop_job(const Transit& job, Refusal refusal, base::Instant now) override;
     Receiver choose_receiver(Transit& answer, base::Instant now) override;
     bool deliver_answer(Transit& answer, TerminalId terminal, const CanTake& can_take,

@@ -414,6 +414,9 @@ void OwnedJobs::fail(JobId id, Refusal refusal, std::string why, base::Instant n
     const envelope::ErrorFields error{std::string(refusal_code(refusal)), std::move(why),
                                       at.empty() ? peers_.options().machine : at,
                                       job.request.service};
+    if (!job.is_cancelled) {
+        peers_.outlet().count_failed_job(job.request.service, refusal, now);
+    }
     end_with(id, error, now);
     answers_.keep_error(outcome_of(id, job), job.request.answer_to, job.request.id, error, now);
 }

@@ -202,6 +202,7 @@ void Farm::fail_job(const PoolJob& job, std::string_view why, base::Instant now)
                jobs().attempts().on_lost(job, error, now)) {
         of_.calls.tracer().on_answer(job.key().hash(), error.code, error.message, now);
     } else {
+        of_.outlet.count_failed_job(job.service, Refusal::link_lost, now);
         of_.calls.fail(job.answer_to, job.id, error, job.is_protected, now);
     }
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "router/calls/in_flight.h"
+#include "router/calls/service_meters.h"
 #include "router/jobs/job_peers.h"
 #include "router/pools/pool_workers.h"
 #include "router/table/queries.h"
@@ -106,6 +107,18 @@ bool RunningJobs::may_be_unclaimed(const Transit& answer) const {
            worker->forwarding.envelopes_out <= worker->forwarding.pool_jobs;
 }
 
+// A job begins as soon as it has its slot, so this router can time a worker that reports nothing.
+void RunningJobs::count_time(const PoolJob& job, base::Instant now) const {
+    const Connection* worker = connections_.find(job.worker);
+    const ServiceEntry* service = table_.service(job.service);
+    if (worker != nullptr && !worker->forwarding.backlog.is_reported && service != nullptr &&
+        service->meter != nullptr) {
+        service->meter->figures.add(Figure::timed, 1, now);
+        service->meter->figures.add(Figure::handler_microseconds,
+                                    Passage::whole_microseconds(now - job.began), now);
+    }
+}
+
 bool RunningJobs::on_answer(Transit& answer, base::Instant now) {
     if (jobs_.size() == 0 && !may_be_unclaimed(answer)) {
         return false;
@@ -117,6 +130,7 @@ bool RunningJobs::on_answer(Transit& answer, base::Instant now) {
         using Outcome = WorkerBreakers::Outcome;
         breakers_.on_outcome(
             *job, InFlight::is_failure(view.error) ? Outcome::failed : Outcome::good, now);
+        count_time(*job, now);
         // An error of the service's own is its verdict on the input.
         const std::string code = envelope::read_error(view.error).code;
         if (InFlight::is_failure(view.error) || (!code.empty() && now >= job->overdue_at)) {

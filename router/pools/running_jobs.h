@@ -80,6 +80,7 @@ public:
     const WorkerRecords& records() const { return records_; }
 
 private:
+    void count_time(const PoolJob& job, base::Instant now) const;
     bool may_be_unclaimed(const Transit& answer) const;
     void settle_ended_clients(base::Instant now);
 

@@ -42,6 +42,7 @@ StreamMeter::Seen StreamMeter::on_bytes(bool is_from_caller, base::ByteView byte
     }
     if (watch_ && is_from_caller) {
         watch_->on_request_bytes(now);
+        count_open(watch_->awaits_response());
     }
     return watch_ && !is_from_caller ? count(watch_->on_response_bytes(bytes), Figure::failed, now)
                                      : std::nullopt;
@@ -56,6 +57,7 @@ StreamMeter::Seen StreamMeter::on_end(bool is_of_caller, base::Instant now) {
 }
 
 StreamMeter::Seen StreamMeter::count(Seen seen, Figure failure, base::Instant now) {
+    count_open(watch_->awaits_response());
     if (seen && service_ != nullptr) {
         ++service_->delivered;
         service_->add_response_time(seen->began, now);
@@ -66,6 +68,12 @@ StreamMeter::Seen StreamMeter::count(Seen seen, Figure failure, base::Instant no
         }
     }
     return seen;
+}
+
+void StreamMeter::count_open(bool is_open) {
+    if (service_ != nullptr && std::exchange(has_open_request_, is_open) != is_open) {
+        is_open ? ++service_->open_requests : --service_->open_requests;
+    }
 }
 
 void StreamMeter::finish(Tracer& tracer, const StreamUse& use, const base::Error* why,
@@ -81,6 +89,7 @@ void StreamMeter::finish(Tracer& tracer, const StreamUse& use, const base::Error
     }
     if (service_ != nullptr) {
         --service_->open_connections;
+        count_open(false);
         if (watch_ && watch_->awaits_response()) {  // the caller has given up
             ++service_->delivered;
             service_->add_error(Figure::timed_out, "timeout", now);

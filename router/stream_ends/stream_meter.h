@@ -38,6 +38,7 @@ public:
 
 private:
     Seen count(Seen seen, Figure failure, base::Instant now);
+    void count_open(bool is_open);
 
     std::shared_ptr<ServiceMeter> service_;
     std::optional<services::HttpWatch> watch_;
@@ -45,6 +46,7 @@ private:
     std::uint64_t caller_bytes_ = 0;
     std::uint64_t server_bytes_ = 0;
     base::Instant last_bytes_at_{};
+    bool has_open_request_ = false;
 };
 
 }  // namespace jetway::router

@@ -426,7 +426,7 @@ KeyReport Publications::report_keys(std::string_view name, std::string_view part
     const std::string wanted = base::lower_case(part);
     for (const Values::Value& value : values) {
         const Message& message = *value.message;
-        if (base::lower_case(message.topic()).find(wanted) == std::string::npos) {
+        if (!base::lower_case(message.topic()).contains(wanted)) {
             continue;
         }
         if (report.keys.size() < count_max) {

@@ -21,6 +21,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION VERSION_L
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang")
   target_compile_options(jetway_flags INTERFACE -Wno-shadow)  # clang warns about more than g++
+  # Debian's doctest uses __COUNTER__ and <ciso646>.
+  target_compile_options(jetway_flags INTERFACE -Wno-c2y-extensions "-Wno-\#warnings")
 endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_SYSTEM_PROCESSOR STREQUAL "x86_64")
   # This changes only the order of instructions, so the program runs on every x86-64 processor. The

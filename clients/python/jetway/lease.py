@@ -50,6 +50,8 @@ class Exchange:
 class Lease:
     def __init__(self, core: Protocol, descriptor: int) -> None:
         self.uses = 0
+        self.queue_time = self.handler_time = 0.0  # of the jobs among them
+        self._handler_began = 0.0
         self._core = core
         self._descriptor = descriptor
         self._pack: Callable[[Any], bytes] = new_packer()
@@ -193,7 +195,7 @@ class Lease:
             if is_stale or envelope is None or not self._core.is_plain_job(envelope, service, now):
                 return None
             del exchange.received[0]
-            exchange.envelope = envelope
+            exchange.envelope, self._handler_began = envelope, now
             return envelope
 
     def _answer(self, exchange: Exchange, envelope: Envelope, service: Service, source: str, result: Any) -> bool:
@@ -219,6 +221,8 @@ class Lease:
                 return False
             exchange.envelope = None
             self.uses += 1
+            self.queue_time += self._handler_began - exchange.began
+            self.handler_time += time.monotonic() - self._handler_began
             if frame:
                 answer = Call(ANSWER, 0, fields["destination"], fields, packed, 0.0, service)
                 answer.origin = origin_of(envelope, service, exchange.began)

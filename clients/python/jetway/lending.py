@@ -69,6 +69,9 @@ class Lending:
             engine.core.session.keep(envelope)
         if self._service is not None:
             engine.core.count_jobs(lease.uses)
+            self._service.timed += lease.uses
+            self._service.queue_time += lease.queue_time
+            self._service.handler_time += lease.handler_time
         if exchange is None:
             return
         if exchange.written:

@@ -83,7 +83,7 @@ class Discards(TestCase):
         with self.assertLogs("jetway", "ERROR") as logs:
             for _ in range(20):
                 self.sender.send("video")
-            until(lambda: self.counts() == {"failed": 20}, what="the counts")
+            until(lambda: self.counts() == {"handled": 20, "failed": 20}, what="the counts")
             service.close()
         self.assertEqual(sum(1 + int(line.partition(" (")[2].partition(" ")[0] or 0) for line in logs.output), 20)
         errors = [self.errors.get(timeout=30) for _ in range(20)]
