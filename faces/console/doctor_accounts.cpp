@@ -41,10 +41,11 @@ void find_in_accounts(const RouterAnswers& router, std::vector<Finding>& found) 
     for (const envelope::Json& row : list_at(router.status, "accounts")) {
         const std::string name = text_at(row, "name");
         const Account account(row);
-        const auto add = [&](Finding::Severity severity, std::string what, const std::string& kind,
+        const auto add = [&](Finding::Severity severity, std::string what, std::string kind,
                              const std::string& verb) {
             found.push_back({severity, router.machine, std::move(what),
-                             "jetway " + verb + " --at " + router.machine, kind + " " + name});
+                             "jetway " + verb + " --at " + router.machine,
+                             kind.append(" ").append(name)});
         };
         if (std::string what = queue_trouble(name, account); !what.empty()) {
             add(Finding::Severity::warning, std::move(what), "queue", "top");

@@ -140,7 +140,7 @@ std::vector<const Server*> round_of(const std::vector<Server>& servers) {
     }
     std::vector<std::pair<double, const Server*>> turns;
     for (const Server& server : servers) {
-        const std::uint32_t count = server.is_standby ? 0 : server.weight / divisor;
+        const std::uint32_t count = server.is_standby || divisor == 0 ? 0 : server.weight / divisor;
         for (std::uint32_t turn = 0; turn < count; ++turn) {
             turns.emplace_back((turn + 0.5) / count, &server);
         }

@@ -104,7 +104,9 @@ function(jetway_use_profile target profile)
   endif()
   get_target_property(optimization jetway_${profile} OPTIMIZATION)
   target_compile_options(${target} PRIVATE "${optimization}")
-  target_precompile_headers(${target} REUSE_FROM jetway_${profile})
+  if(NOT CMAKE_DISABLE_PRECOMPILE_HEADERS)
+    target_precompile_headers(${target} REUSE_FROM jetway_${profile})
+  endif()
 endfunction()
 
 # Each unit has its own copy of the templates and inline functions that it uses, and the linker keeps the first one. This

@@ -47,8 +47,10 @@ if(NOT JETWAY_SANITIZE)
   if(NOT CMAKE_CXX_FLAGS MATCHES "_FORTIFY_SOURCE")
     target_compile_options(jetway_flags INTERFACE "$<$<CONFIG:Release>:-U_FORTIFY_SOURCE;-D_FORTIFY_SOURCE=2>")
   endif()
-  # The program runs on systems whose C++ runtime is older than the compiler's.
-  target_link_options(jetway_flags INTERFACE -static-libstdc++ -static-libgcc)
+  # The program runs on systems whose C++ runtime is older than the compiler's. The static file must not
+  # get these options, because after libstdc++ the linker would then take the shared C library.
+  target_link_options(jetway_flags INTERFACE
+    "$<$<NOT:$<BOOL:$<TARGET_PROPERTY:JETWAY_STATIC>>>:-static-libstdc++;-static-libgcc>")
   target_link_options(jetway_flags INTERFACE -Wl,-z,relro,-z,now -Wl,--as-needed)
 else()
   target_compile_options(jetway_flags INTERFACE -fsanitize=${JETWAY_SANITIZE}

@@ -27,11 +27,14 @@ export function age(milliseconds) {
   return seconds < 172_800 ? `${Math.floor(seconds / 3600)} h` : `${Math.floor(seconds / 86_400)} d`;
 }
 
-/** Both ends of a name, unless another name has the same ends. @param {string} name @param {Iterable<string>} all */
+/** Both ends of a name, or else the part that tells it from the others. @param {string} name @param {Iterable<string>} all */
 export function short(name, all) {
   const ends = (/** @type {string} */ text) => (text.length > 28 ? `${text.slice(0, 15)}…${text.slice(-12)}` : text);
-  const text = ends(name);
-  return text !== name && [...all].some((other) => other !== name && ends(other) === text) ? name : text;
+  const alike = ends(name) === name ? [] : [...all].filter((other) => other !== name && ends(other) === ends(name));
+  if (alike.length === 0) return ends(name);
+  const firsts = alike.map((other) => [...name, ""].findIndex((letter, i) => letter !== other[i]));
+  const [from, to] = [Math.max(0, Math.min(...firsts) - 6), Math.max(...firsts) + 8];
+  return `${from > 0 ? "…" : ""}${name.slice(from, to)}${to < name.length ? "…" : ""}`;
 }
 
 /** A number that people compare with their own count. @param {number} value */
