@@ -64,7 +64,6 @@ private:
             }
         }
         for (const Json& machine : list_at(graph, "missing")) {
-            complete_ = false;
             host.print_progress("machine " + text_at(machine, "machineId") +
                                 " is offline: its numbers are missing");
         }

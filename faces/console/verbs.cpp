@@ -149,8 +149,8 @@ const std::vector<Verb>& own_verbs() {
         {.name = "ledger",
          .summary = "Check that no envelope is missing anywhere in the mesh",
          .more = "Asks every router twice what came in, went out, was refused and waits.\n"
-                 "Exit codes: 0 every number adds up, 1 one does not, 7 a machine is\n"
-                 "missing.\n",
+                 "Exit codes: 0 every number adds up, 1 one does not, 7 a machine that\n"
+                 "still has a route does not answer.\n",
          .examples = {"ledger", "ledger --json > books.json && jetway ledger --check books.json"},
          .options = {{"--at", "MACHINE", "only this machine"}, json_option},
          .at = "",

@@ -20,7 +20,12 @@ export function connectWebSocket(url: URL, connection: Socket, listener: Listene
   let socket: Socket | undefined;
   let carrier: ReturnType<typeof writeAndRead> | undefined;
   const asked = request(url.href.replace(/^wss?/, "http"), {
-    createConnection: () => connection,
+    // If a request is written during the TLS handshake, Node can report a hang-up in place of the handshake's error.
+    createConnection: (_, ready) => {
+      if (!("encrypted" in connection)) return connection;
+      connection.once("error", (error) => ready(error, connection)).once("secureConnect", () => ready(null, connection));
+      return undefined;
+    },
     headers: {
       Host: url.host,
       Connection: "Upgrade",
@@ -56,7 +61,10 @@ export function connectWebSocket(url: URL, connection: Socket, listener: Listene
     write: (bytes) => carrier?.write(message(BINARY, bytes)),
     read: (wanted) => carrier?.read(wanted),
     finish: () => void socket?.write(message(CLOSE, NORMAL)),
-    drop: () => void (socket ?? asked).destroy(),
+    drop: () => {
+      if (socket === undefined) asked.destroy();
+      connection.destroy();
+    },
   };
 }
 
