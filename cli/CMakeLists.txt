@@ -23,6 +23,11 @@ target_link_libraries(jetway_static PRIVATE jetway_cli)
 jetway_link_first(jetway_static ${routing_modules} sim)
 target_link_options(jetway_static PRIVATE -static-pie LINKER:-Map=${CMAKE_CURRENT_BINARY_DIR}/jetway-static.map
   LINKER:--wrap=getpwnam_r,--wrap=getgrnam_r,--wrap=dlopen,--wrap=__libc_dlopen_mode)
+# A libstdc++ that was built for an older C library refers to these weakly, which takes nothing out of an archive.
+foreach(function create join detach once cond_wait cond_signal cond_broadcast cond_destroy mutex_lock mutex_unlock
+                 key_create key_delete getspecific setspecific rwlock_rdlock rwlock_wrlock rwlock_unlock)
+  target_link_options(jetway_static PRIVATE LINKER:--undefined=pthread_${function})
+endforeach()
 if(CMAKE_SYSROOT)  # the cross compiler's own C library gets no security updates
   target_link_options(jetway_static PRIVATE -B${CMAKE_SYSROOT}/usr/lib/${CMAKE_LIBRARY_ARCHITECTURE})
 endif()
