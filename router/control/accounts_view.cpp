@@ -36,7 +36,9 @@ public:
             }
         });
         for (const WaitingQueue::Entry& entry : forwarding.route_wait.entries()) {
-            add_waiting(entry.view().destination, 1, entry.transit.arrived);
+            if (!envelope::has_flow_tag(*entry.body)) {  // else it is a flow's copy
+                add_waiting(entry.view().destination, 1, entry.transit.arrived);
+            }
         }
         forwarding.backpressure.held().for_each(
             [this](const auto& /*machine*/, const auto& service, const HeldDestination& held) {
@@ -47,10 +49,11 @@ public:
         for (const auto& [service, backlog] : router.farm.pools().backlogs()) {
             add_waiting(service, backlog.jobs, backlog.oldest);
         }
+        // Some of these may have run, so their age says nothing about a queue.
         forwarding.delivery.outflows().for_each_busy([this](const Outflow& flow) {
             if (flow.has_messages && !router_.forwarding.availability.is_reachable(flow.machine)) {
-                OpenCalls* calls = add_waiting(flow.lane->destination, flow.sent.size(),
-                                               flow.is_kept ? router_.now : flow.sound_at);
+                OpenCalls* calls =
+                    add_waiting(flow.lane->destination, flow.sent.size(), router_.now);
                 if (calls != nullptr && flow.is_kept) {
                     calls->durable += flow.sent.size();
                 }
