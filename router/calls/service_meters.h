@@ -71,7 +71,7 @@ struct ServiceMeter {
     std::uint64_t discarded = 0;    // after their delivery, without an end of their handler
     std::uint64_t open_connections = 0;
     std::uint64_t open_requests = 0;  // on those, in HTTP
-    std::uint64_t bytes_in = 0;  // to the service
+    std::uint64_t bytes_in = 0;       // to the service
     std::uint64_t bytes_out = 0;
     Figures figures;
     Refusals refusals{};

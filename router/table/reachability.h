@@ -108,7 +108,7 @@ private:
         base::Instant lost_at =
             base::never;  // when it lost its route; never after a sweep has returned it
         bool is_ephemeral = false;
-        base::Instant returned_at{};  // the last time
+        base::Instant returned_at{};       // the last time
         std::vector<std::string> roles{};  // when it lost its route; only for people to read
     };
 
