@@ -4,6 +4,7 @@
 #include <map>
 #include <nlohmann/json.hpp>
 
+#include "envelope/notice.h"
 #include "router/control/answers.h"
 #include "router/outbox/outbox.h"
 #include "router/table/queueing.h"
@@ -36,7 +37,9 @@ public:
             }
         });
         for (const WaitingQueue::Entry& entry : forwarding.route_wait.entries()) {
-            if (!envelope::has_flow_tag(*entry.body)) {  // else it is a flow's copy
+            // A tagged one is a copy of a flow or a job, and its call may have ended long ago.
+            if (!envelope::has_flow_tag(*entry.body) &&
+                !envelope::has_job_tag(*entry.body, entry.view())) {
                 add_waiting(entry.view().destination, 1, entry.transit.arrived);
             }
         }
