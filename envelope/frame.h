@@ -47,6 +47,7 @@ enum class Kind : std::uint8_t {
     progress = 29,
     recall = 30,
     asked = 31,
+    ring = 32,
 };
 
 namespace flag {

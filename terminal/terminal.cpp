@@ -144,6 +144,8 @@ bool Terminal::on_other_frame(const Frame& frame, base::Instant now, Receiver& r
             size_probe_ = SizeProbe::answered;
         }
         liveness_.on_pong(frame.body, now);
+    } else if (frame.kind == Kind::ring && !is_router()) {
+        ++counters_.rings;
     } else {
         ++counters_.skipped;
     }

@@ -43,6 +43,7 @@ struct Counters {
     std::uint64_t bytes_out = 0;
     std::uint64_t refused = 0;  // envelopes that came from the peer and were refused
     std::uint64_t pings = 0;
+    std::uint64_t rings = 0;  // RING frames, which the transport answers
     std::uint64_t pongs = 0;
     std::uint64_t skipped = 0;  // frames of an unknown kind, or not allowed for the peer's role
 };

@@ -1,6 +1,6 @@
 #include "runtime/daemon/carriers.h"
 
-
+#include <array>
 #include <random>
 
 #include "runtime/daemon/clients.h"
@@ -16,6 +16,8 @@ constexpr base::Duration slow_peer_ttl = std::chrono::minutes(1);
 // Every 10 s, BBR pauses for a round trip and 0.2 s. So a longer path gets it only if it is lossy.
 constexpr base::Duration eager_bbr_round_trip_max = std::chrono::milliseconds(200);
 constexpr std::uint32_t bbr_retransmissions_min = 3;
+constexpr std::array<std::uint8_t, 9> ring_frame{
+    0, 0, 0, 5, std::to_underlying(envelope::Kind::ring), 0, 0, 0, 0xc0};
 
 // True if packets were lost between two samples, although no queue was full.
 bool has_random_loss(const base::TcpStatistics& before, const base::TcpStatistics& now) {
@@ -71,6 +73,9 @@ void Carrier::write(terminal::OutputQueue& output) {
     const std::size_t limit = terminal.unsent_limit();
     if (std::exchange(unsent_limit_, limit) != limit) {
         stream_->limit_unsent(static_cast<int>(limit));
+    }
+    if (std::exchange(rings_asked_, terminal.counters().rings) != terminal.counters().rings) {
+        stream_->offer_ring(ring_frame);
     }
     const std::size_t before = output.waiting();
     output.take(chunks_);

@@ -65,6 +65,7 @@ private:
     std::string listener_;
     std::size_t unsent_limit_ = 0;
     std::chrono::seconds keepalive_{};
+    std::uint64_t rings_asked_ = 0;
     std::size_t unfinished_ = 0;  // bytes of the write that is under way
     std::vector<base::Chunk> chunks_;  // scratch of write()
     std::unique_ptr<io::Stream> stream_;

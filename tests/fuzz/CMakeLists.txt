@@ -11,7 +11,7 @@ if(JETWAY_FUZZ)
   foreach(target frames cursor hello envelopes announce gossip control json deployment terminal routers
                  websocket upgrade http debug_session ninep_message ninep_session ninep_tree ninep_mount streams names
                  stream_ends client_codec routing_file records enrollment mesh_file proxy_session job_notes
-                 flows topic_frames topic_feeds)
+                 flows topic_frames topic_feeds ring)
     add_executable(fuzz_${target} fuzzer.cpp)
     target_link_libraries(fuzz_${target} PRIVATE jetway_fuzz_targets)
     target_compile_definitions(fuzz_${target} PRIVATE JETWAY_FUZZ_TARGET=${target})

@@ -42,6 +42,7 @@ void job_notes(base::ByteView bytes);
 void flows(base::ByteView bytes);
 void topic_frames(base::ByteView bytes);
 void topic_feeds(base::ByteView bytes);
+void ring(base::ByteView bytes);
 
 struct Target {
     std::string_view name;  // also the name of its folder in the corpus
@@ -81,6 +82,7 @@ inline constexpr std::array targets = {
     Target{"flows", flows},
     Target{"topic_frames", topic_frames},
     Target{"topic_feeds", topic_feeds},
+    Target{"ring", ring},
 };
 
 }  // namespace jetway::fuzz

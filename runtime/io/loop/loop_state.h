@@ -71,6 +71,8 @@ struct LoopState {
     base::Bytes record;                 // scratch of TlsStream::write
     base::Bytes spare_records;          // a large buffer that TlsStreams borrow
 
+    std::size_t rings = 0;  // that are open
+
     std::unordered_map<Linger*, std::unique_ptr<Linger>> lingering;
     std::function<void(const std::string& at)> on_no_files;
 };

@@ -12,12 +12,14 @@
 
 #include "base/ensure.h"
 #include "runtime/io/loop/loop_state.h"
+#include "runtime/io/sockets/ring.h"
 #include "runtime/io/sockets/tcp_info.h"
 
 namespace jetway::io {
 namespace {
 
 constexpr int unix_buffer_bytes = 1 << 20;
+constexpr std::size_t ring_burst_bytes = 1024;
 constexpr int keepalive_idle_seconds = 60;
 constexpr int keepalive_interval_seconds = 15;
 
@@ -188,6 +190,9 @@ void SocketStream::start_reading() {
         if (self == nullptr || count == 0 || count == UV_ENOBUFS) {
             return;
         }
+        if (count < 0 && !self->read_ring()) {
+            return;
+        }
         if (count == UV_EOF) {
             self->on_eof();
             return;
@@ -205,6 +210,52 @@ void SocketStream::start_reading() {
     const int status = uv_read_start(handle_.get(), allocate, got);
     ensure(status == 0 || status == UV_EALREADY, "an open stream can be read");
     reading_ = true;
+    if (ring_) {
+        ring_->watch(true);
+    }
+}
+
+void SocketStream::offer_ring(base::ByteView frame) {
+    if (handle_ && handle_->type != UV_TCP && reading_ && !busy() && !ring_) {
+        const auto rung = [](void* self) { static_cast<SocketStream*>(self)->on_bell(); };
+        ring_ = Ring::offer(loop_.state(), descriptor(), frame, rung, this);
+        start_reading();
+    }
+}
+
+// During a burst, the bell stays unanswered. So the next turn looks again, and the peer needn't ring.
+void SocketStream::on_bell() {
+    if (!ring_->is_next(descriptor())) {
+        return;
+    }
+    if (ring_->available().value_or(0) >= ring_burst_bytes) {
+        read_ring(ReadBuffer::buffer_bytes);
+    } else if (const bool is_open = ring_->answer_bell(); read_ring() && !is_open) {
+        ring_.reset();
+    }
+}
+
+// Returns false if the stream has been closed meanwhile. It may then be gone.
+bool SocketStream::read_ring(std::size_t most) {
+    const std::shared_ptr<Ring> ring = ring_;
+    const std::optional<std::size_t> available = ring ? ring->available() : 0;
+    if (!available) {
+        fail(UV_EPROTO, "reading the ring of ");
+        return false;
+    }
+    ReadBuffer& shared = loop_.state().read_buffer;
+    for (std::size_t left = std::min(*available, most); left > 0;) {
+        const auto space = shared.space();
+        const auto bytes = space.first(std::min({left, space.size(), read_bytes_max_above()}));
+        ring->take(bytes);
+        left -= bytes.size();
+        handler()->on_read(bytes, shared.owner());
+        shared.shown(bytes.size());
+        if (ring.use_count() == 1) {
+            return false;
+        }
+    }
+    return true;
 }
 
 // libuv also reports an end if a reset has come together with the last bytes, or if a write has
@@ -247,13 +298,16 @@ void SocketStream::on_write_failed(int uv_status) {
         handler()->on_read({space.data(), static_cast<std::size_t>(count)}, shared.owner());
         shared.shown(static_cast<std::size_t>(count));
     }
-    if (request.stream != nullptr) {
+    if (request.stream != nullptr && (!reading_ || read_ring())) {
         fail(error, "writing to ");
     }
 }
 
 void SocketStream::stop_reading() {
     reading_ = false;
+    if (ring_) {
+        ring_->watch(false);
+    }
     if (handle_) {
         uv_read_stop(handle_.get());
     }
@@ -325,6 +379,7 @@ void SocketStream::forget_write() {
 
 void SocketStream::close() {
     forget_write();
+    ring_.reset();
     handle_.reset();
 }
 
@@ -402,6 +457,7 @@ void SocketStream::reset_after(base::ByteView last_words, const base::Error& /*w
     }
     set_reset_on_close(true);
     forget_write();
+    ring_.reset();
     uv_read_stop(handle_.get());
     Linger::deliver(loop_, std::move(handle_), last_words);
 }
@@ -412,6 +468,7 @@ void SocketStream::end_with(base::Bytes last_words, base::Duration at_most) {
     }
     set_reset_on_close(false);
     forget_write();
+    ring_.reset();
     uv_read_stop(handle_.get());
     Linger::start(loop_, std::move(handle_), std::move(last_words), at_most);
 }

@@ -2,7 +2,8 @@
 // Listener or a Dialler.
 //
 // TCP sockets send without delay, and have keepalive. Unix sockets have buffers of 1 MiB if the
-// system allows it. A write is one system call if the socket takes everything.
+// system allows it. A write is one system call if the socket takes everything. With a Ring, the bytes of
+// the ring follow those of the socket, and come before its end.
 #pragma once
 
 #include "runtime/io/loop/handle.h"
@@ -13,6 +14,8 @@
 #include "runtime/io/sockets/stream.h"
 
 namespace jetway::io {
+
+class Ring;
 
 class SocketStream final : public Stream {
 public:
@@ -32,6 +35,7 @@ public:
     void keep_alive(int seconds) override;
     void request_bbr() override;
     base::TcpStatistics tcp_statistics() const override;
+    void offer_ring(base::ByteView frame) override;
     void end_writing() override;
     bool is_open() const override { return handle_ != nullptr; }
     void close() override;
@@ -52,6 +56,8 @@ private:
     void fail(int uv_status, const char* doing);
     void on_write_failed(int uv_status);
     void on_eof();
+    void on_bell();
+    bool read_ring(std::size_t most = SIZE_MAX);
     void set_reset_on_close(bool resets);
     void forget_write();
     int descriptor() const;
@@ -59,7 +65,8 @@ private:
     Loop& loop_;
     Handle<uv_stream_s> handle_;
     WriteRequest* unfinished_ = nullptr;  // owned by libuv until its callback
-    bool ending_ = false;                 // our direction ends after the unfinished write
+    std::shared_ptr<Ring> ring_;
+    bool ending_ = false;  // our direction ends after the unfinished write
     bool reading_ = false;
     bool heard_end_ = false;
     base::TcpStatistics::Bbr bbr_ = base::TcpStatistics::Bbr::unasked;

@@ -101,6 +101,10 @@ public:
     virtual void request_bbr() {}
     virtual base::TcpStatistics tcp_statistics() const { return {}; }
 
+    // Lets the peer of a Unix socket continue its bytes in shared memory. `frame` is written with
+    // the offer. If no offer is possible now, nothing is written.
+    virtual void offer_ring(base::ByteView /*frame*/) {}
+
     // Ends our direction after what was written. Write nothing more. Streams that can only end as
     // a whole close now.
     virtual void end_writing() { shutdown_then_close(); }

@@ -12,3 +12,7 @@ jetway_client_for_tests(jetway-stage)
 # The C++ sender of tests/system/clients/test_success.py.
 jetway_client_program(jetway-sender ../../fixtures/backlog/sender.cpp)
 jetway_client_for_tests(jetway-sender)
+
+# The C++ programs of tests/system/clients/test_ring.py.
+jetway_client_program(jetway-busy ../../fixtures/backlog/busy.cpp)
+jetway_client_for_tests(jetway-busy)

@@ -220,7 +220,8 @@ private:
     Options options_;
     bool is_network_ = false;
     std::shared_ptr<detail::Engine> engine_;             // set under a ForkGuard
-    std::atomic<detail::TopicEngine*> topics_{nullptr};  // a shortcut, since engine() is slow
+    std::atomic<detail::Engine*> started_{nullptr};      // the same, for use without one
+    std::atomic<detail::TopicEngine*> topics_{nullptr};  // set when exit() will flush it
 };
 
 }  // namespace jetway

@@ -87,6 +87,29 @@ public:
         }
     }
 
+    // A shortcut for start(), write_to() and written(), for a message that needn't wait. Returns
+    // the bytes before its `rest`, or null. If the owner has written both, it calls passed().
+    const Bytes* head_to_pass(const Call& message) {
+        if (!open_ || is_suspended_ || !queue_.empty() || message.has_call_key ||
+            message.is_durable || (!held_.empty() && (held_.has(message.destination) || held_.has("*")))) {
+            return nullptr;
+        }
+        if (message.fields != passing_fields_ || message.destination != passing_to_) {
+            passing_fields_ = message.fields;
+            passing_to_ = message.destination;
+            passing_head_.clear();
+            write_header(passing_head_, FrameKind::envelope, 0, settles_flag);
+            Packer(passing_head_).map(1 + message.fields).text("destination").text(passing_to_);
+        }
+        const std::size_t size = passing_head_.size() + message.rest.size();
+        set_frame_size(passing_head_.data(), size);
+        return size <= max_frame_ && !passing_to_.empty() ? &passing_head_ : nullptr;
+    }
+    void passed(Call& message) {
+        ++started_;
+        unsettled_.add_to_run(++envelopes_written_, next_id_++, passing_head_, message);
+    }
+
     // True if no handler should begin whose answer goes there, because too many answers wait.
     bool lacks_room_for(const std::string& destination, Time now) {
         if (bytes_[1][0] < answers_aside_max_) {
@@ -749,6 +772,9 @@ private:
     std::uint64_t envelopes_written_ = 0;  // on this connection
     std::size_t bytes_since_ping_ = 0;
     Bytes head_;  // of the envelope that write() packs
+    Bytes passing_head_;
+    std::string passing_to_;
+    std::size_t passing_fields_ = 0;
     bool is_suspended_ = false;
 
     bool open_ = false;

@@ -187,7 +187,9 @@ JETWAY_INLINE void Client::send(const std::string& destination, const Value& dat
                                 const Headers& headers) {
     detail::Call sent = detail::message_of(reply_to, id);
     detail::fill_call(sent, options_, destination, data, {}, headers);
-    detail::throw_error(engine().wait(std::move(sent)));
+    if (detail::Engine& running = engine(); !running.pass(sent)) {
+        detail::throw_error(running.wait(std::move(sent)));
+    }
 }
 
 JETWAY_INLINE void Client::send(Durable how, const std::string& destination, const Value& data,
@@ -276,14 +278,16 @@ JETWAY_INLINE std::string Client::address() const {
 }
 
 JETWAY_INLINE detail::Engine* Client::started() const {
-    const detail::ForkGuard guard;
-    return engine_.get();
+    return started_;
 }
 
 JETWAY_INLINE detail::Engine& Client::engine() {
-    const detail::ForkGuard guard;
-    if (!engine_) {
-        engine_ = std::make_shared<detail::Engine>(router_, is_network_, options_);
+    if (started_ == nullptr) {
+        const detail::ForkGuard guard;
+        if (!engine_) {
+            engine_ = std::make_shared<detail::Engine>(router_, is_network_, options_);
+            started_ = engine_.get();
+        }
     }
     if (engine_->is_foreign()) {
         throw detail::foreign_client();

@@ -71,9 +71,9 @@ public:
             std::condition_variable changed;
             std::optional<Outcome> outcome;
         } result;
-        call.done = [&result](Outcome outcome) {
+        call.done = [this, &result](Outcome outcome) {
             result.outcome = std::move(outcome);
-            result.changed.notify_one();
+            wire_.notify_now(result.changed);
         };
         std::unique_lock<std::mutex> lock(mutex_);
         const Time now = Clock::now();
@@ -81,12 +81,18 @@ public:
         begin(std::move(call), now);
         flush();
         while (!result.outcome) {
-            result.changed.wait_until(lock, deadline);
+            wire_.await(lock, result.changed, deadline);
             protocol_.calls().expire(Clock::now());
         }
         lock.unlock();
         write_log();
         return *std::move(result.outcome);
+    }
+
+    // Returns true if the router has the message. Otherwise the caller must wait() for it.
+    bool pass(Call& message) {
+        const std::lock_guard<std::mutex> lock(mutex_);
+        return !log_.has_lines() && wire_.pass(message);
     }
 
     // Starts a call. `done` is called when it is due, on a thread of the program. Returns its id.
@@ -152,7 +158,7 @@ public:
         protocol_.attach(service, [&](std::optional<JetwayError> error) {
             is_done = true;
             refusal = std::move(error);
-            changed_.notify_all();
+            wire_.notify_now(changed_);
         });
         wire_.flush();
         while (!is_done) {
@@ -221,7 +227,7 @@ public:
             } else if (has_ended_) {
                 break;
             } else {
-                changed_.wait(lock);
+                wire_.await(lock, changed_, Time::max());
             }
         }
         --runners_;
@@ -601,7 +607,7 @@ private:
 
     void connected(const std::string& address) {
         ++connections_;
-        changed_.notify_all();
+        wire_.notify_now(changed_);
         if (options_.on_connect) {
             notice([this, address] { options_.on_connect(address); });
         }
@@ -727,7 +733,7 @@ private:
     void end() {
         log_.flush(Time::max());
         has_ended_ = true;
-        changed_.notify_all();
+        wire_.notify_now(changed_);
         thread_changed_.notify_all();
         show_due();
     }

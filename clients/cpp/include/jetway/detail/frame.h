@@ -38,6 +38,7 @@ enum class FrameKind : std::uint8_t {
     progress = 29,
     recall = 30,
     asked = 31,
+    ring = 32,
 };
 
 constexpr std::size_t header_size = 8;

@@ -311,6 +311,21 @@ public:
         }
     }
 
+    // For a message that goes past output(): see Calls::head_to_pass().
+    const Bytes* head_to_pass(const Call& message) {
+        const bool is_first = state_ == State::up && written_ == output_.size() && control_.empty() &&
+                              topics_.unsent() == 0 && !topics_.has_control_output();
+        return is_first ? calls_.head_to_pass(message) : nullptr;
+    }
+
+    // The router answers together with the PONG, if at all.
+    void ask_for_ring() {
+        if (state_ == State::up && !options_.network) {
+            write(FrameKind::ring, {});
+            ping({});
+        }
+    }
+
     void tick(Time now) {
         calls_.expire(now);
         topics_.tick(now);

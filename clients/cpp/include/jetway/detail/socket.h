@@ -8,10 +8,12 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <array>
 #include <cerrno>
 #include <cstring>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "jetway/detail/endpoint.h"
 #include "jetway/detail/fork.h"
@@ -125,6 +127,36 @@ inline int connect_error(const Descriptor& socket) {
     int error = 0;
     socklen_t size = sizeof error;
     return ::getsockopt(socket.get(), SOL_SOCKET, SO_ERROR, &error, &size) == 0 ? error : errno;
+}
+
+// The result of one read, with the descriptors that the other side has attached.
+struct Received {
+    ssize_t count = -1;
+    int error = EAGAIN;
+    std::array<Descriptor, 2> attached;
+};
+
+inline Received read_some(const Descriptor& socket, std::vector<std::uint8_t>& buffer) {
+#ifdef MSG_CMSG_CLOEXEC
+    constexpr int flags = MSG_CMSG_CLOEXEC;
+#else
+    constexpr int flags = 0;
+#endif
+    std::array<int, 2> numbers{-1, -1};
+    alignas(cmsghdr) char control[CMSG_SPACE(sizeof numbers)];
+    iovec bytes{buffer.data(), buffer.size()};
+    msghdr message{};
+    message.msg_iov = &bytes;
+    message.msg_iovlen = 1;
+    message.msg_control = control;
+    message.msg_controllen = sizeof control;
+    const ssize_t count = ::recvmsg(socket.get(), &message, flags);
+    const int error = errno;
+    if (const cmsghdr* rights = count > 0 ? CMSG_FIRSTHDR(&message) : nullptr;
+        rights != nullptr && rights->cmsg_type == SCM_RIGHTS) {
+        std::memcpy(numbers.data(), CMSG_DATA(rights), rights->cmsg_len - CMSG_LEN(0));
+    }
+    return {count, error, {Descriptor(numbers[0]), Descriptor(numbers[1])}};
 }
 
 // Writes without SIGPIPE if the other side is gone.

@@ -86,6 +86,7 @@ public:
         }
         if (lock) {
             wire_.flush();  // run() may have gathered answers
+            wire_.wake();   // this thread may have been reading in its place
         }
         if (lock && topics_.published() > 0 && (topics_.is_flowing() || topics_.unsent() > 0)) {
             if (const auto error = sync(lock, {}, timeout_)) {

@@ -44,14 +44,38 @@ public:
     void add(Unconfirmed::Kept&& written) {
         const std::size_t count = written.call.envelopes();
         bytes_ += written.call.rest.size();
-        const auto added =
-            kept_.emplace_hint(kept_.end(), earlier_ + written.number,
-                               Kept{written.id, std::move(written.call), count, count, {}, true});
-        for (auto oldest = kept_.upper_bound(without_data_); bytes_ > bytes_max && oldest != added;
-             ++oldest) {
-            without_data_ = oldest->first;
-            drop_data(oldest->second);
+        kept_.emplace_hint(kept_.end(), earlier_ + written.number,
+                           Kept{written.id, std::move(written.call), count, count, {}, true});
+        run_ = nullptr;
+        make_room();
+    }
+    // The same for a message whose frame begins with `head`. Small ones that follow each other are
+    // kept as one batch, so that each needs no memory of its own.
+    void add_to_run(std::uint64_t number, std::uint64_t id, const Bytes& head, Call& message) {
+        message.is_message = true;
+        const std::size_t size = head.size() + message.rest.size();
+        if (message.fields > 1 || size > run_bytes_max / 8) {
+            return add({number, id, std::move(message)});
         }
+        const bool follows = run_ != nullptr && run_->first + 1 == earlier_ + number &&
+                             run_->second.call.destination == message.destination;
+        if (!follows || run_->second.call.rest.size() + size > run_bytes_max) {
+            Call batch;
+            batch.kind = Call::Kind::send;
+            batch.is_message = true;
+            batch.destination = message.destination;
+            batch.rest.reserve(follows ? run_bytes_max : size);
+            run_ = &*kept_.emplace_hint(kept_.end(), earlier_ + number,
+                                        Kept{id, std::move(batch), 0, 0, {}, true});
+        }
+        Kept& kept = run_->second;
+        Bytes& frames = kept.call.rest;
+        frames.insert(frames.end(), head.begin(), head.end());
+        frames.insert(frames.end(), message.rest.begin(), message.rest.end());
+        kept.call.batched = kept.open = ++kept.count;
+        run_->first.value = earlier_ + number;
+        bytes_ += size;
+        make_room();
     }
     // True if a message has a higher number on this connection.
     bool has_beyond(std::uint64_t number) const {
@@ -59,6 +83,7 @@ public:
     }
 
     void settle(const Value& fates) {
+        run_ = nullptr;
         for (const Value& fate : fates.as<Value::Array>()) {
             const auto fields = fate.as<Value::Array>();
             const auto first = fields.at(0).as<std::uint64_t>();
@@ -85,6 +110,7 @@ public:
 
     // The router has taken only so many envelopes of this connection. Returns the others.
     std::vector<Unconfirmed::Kept> take_beyond(std::uint64_t received) {
+        run_ = nullptr;
         const std::uint64_t last = earlier_ + received;
         std::vector<Unconfirmed::Kept> untaken;
         std::optional<Kept> rest;  // of a batch that was taken in part
@@ -136,6 +162,7 @@ public:
     }
 
     Flushes::iterator watch(std::uint64_t mark) {
+        run_ = nullptr;  // a batch has one id, so later messages must not join it
         return flushes_.insert(flushes_.end(), {mark, std::exchange(unheard_, std::nullopt)});
     }
     // If the flush ends early, another one gets its failure.
@@ -161,7 +188,10 @@ public:
     // It grows with each outcome. The failures of calls from `mark` on don't count, or an `on_error`
     // that sends its message again would keep close() waiting for ever.
     std::uint64_t outcomes() const { return outcomes_; }
-    void on_closing(std::uint64_t mark) { closing_mark_ = std::min(closing_mark_, mark); }
+    void on_closing(std::uint64_t mark) {
+        run_ = nullptr;
+        closing_mark_ = std::min(closing_mark_, mark);
+    }
 
     bool is_watched() const { return has_flushes() || (closing_mark_ != UINT64_MAX && !empty()); }
     bool has_flushes() const { return !flushes_.empty(); }
@@ -172,6 +202,14 @@ public:
 
 private:
     static constexpr std::size_t bytes_max = std::size_t{32} << 20U;
+    static constexpr std::size_t run_bytes_max = std::size_t{60} << 10U;
+
+    // The key of the last entry may grow, since that keeps the order.
+    struct Number {
+        Number(std::uint64_t number) : value(number) {}
+        operator std::uint64_t() const { return value; }
+        mutable std::uint64_t value;
+    };
 
     struct Kept {
         std::uint64_t id = 0;
@@ -193,6 +231,18 @@ private:
         error.begun = fields["begun"] == Value(true);
         error.may_have_run = error.begun || fields["notRun"] != Value(true);
         return error;
+    }
+
+    void make_room() {
+        if (bytes_ <= bytes_max) {
+            return;
+        }
+        const auto newest = std::prev(kept_.end());
+        for (auto oldest = kept_.upper_bound(without_data_);
+             bytes_ > bytes_max && oldest != newest && oldest != kept_.end(); ++oldest) {
+            without_data_ = oldest->first;
+            drop_data(oldest->second);
+        }
     }
 
     // `data` is the last field, and a message keeps those before it.
@@ -252,6 +302,7 @@ private:
     }
 
     void take(std::uint64_t first, std::uint64_t end, const JetwayError* error, bool is_reported) {
+        run_ = nullptr;
         for (auto one = kept_.lower_bound(first);
              one != kept_.end() && one->first + 1 - one->second.count < end;) {
             Kept& kept = one->second;
@@ -278,7 +329,8 @@ private:
         }
     }
 
-    std::map<std::uint64_t, Kept> kept_;  // by the number of its last message
+    std::map<Number, Kept> kept_;                   // by the number of its last message
+    std::pair<const Number, Kept>* run_ = nullptr;  // the last one, while messages may join it
     std::size_t bytes_ = 0;
     std::uint64_t without_data_ = 0;  // the calls up to this number have lost theirs
     std::uint64_t earlier_ = 0;

@@ -6,6 +6,7 @@
 
 #include <array>
 #include <condition_variable>
+#include <exception>
 #include <functional>
 #include <mutex>
 #include <string>
@@ -13,13 +14,16 @@
 #include <utility>
 #include <vector>
 
+#include "jetway/detail/gate.h"
 #include "jetway/detail/protocol.h"
+#include "jetway/detail/ring.h"
 #include "jetway/detail/socket.h"
 
 namespace jetway::detail {
 
 // Connects Protocol with a socket, and connects again when the connection breaks. No code of the program runs
-// on its thread, so PINGs are answered whatever handlers do.
+// on its thread, so PINGs are answered whatever handlers do. To wake a thread costs more than a small call. So
+// the program's threads write their own bytes, and one that has nothing to do but wait also reads.
 //
 // The mutex protects everything here and in Protocol. Methods are called with it locked.
 class Wire {
@@ -66,17 +70,61 @@ public:
         }
     }
 
+    // Writes a message to the ring, if it needn't wait for anything. Otherwise it returns false.
+    bool pass(Call& message) {
+        const Bytes* head = ring_.is_open() && can_write() ? protocol_.head_to_pass(message) : nullptr;
+        if (head == nullptr || !ring_.has_room(head->size() + message.rest.size())) {
+            return false;
+        }
+        ring_.put(head->data(), head->size());
+        ring_.put(message.rest.data(), message.rest.size());
+        ring_.commit();
+        protocol_.calls().passed(message);
+        return true;
+    }
+
+    // Like `changed.wait_until()`, for which others must use notify_all() of this class.
+    void await(std::unique_lock<std::mutex>& lock, std::condition_variable& changed, Time deadline) {
+        if (stand_in_ != nullptr || !can_stand_in()) {
+            deadline == Time::max() ? changed.wait(lock)
+                                    : static_cast<void>(changed.wait_until(lock, deadline));
+            return;
+        }
+        stand_in_ = &changed;
+        gate_.set_shut(true);
+        std::array<pollfd, 2> both{pollfd{recall_.fd(), POLLIN, 0}, pollfd{socket_.get(), POLLIN, 0}};
+        lock.unlock();
+        ::poll(both.data(), both.size(), milliseconds_until(deadline));
+        lock.lock();
+        stand_in_ = nullptr;
+        if (std::exchange(is_recalled_, false)) {
+            recall_.clear();
+        }
+        if (both[1].revents != 0 && can_stand_in()) {
+            read_as_stand_in();
+        }
+        gate_.set_shut(false);
+    }
+
     // True if the thread will write by that time, even without flush().
     bool writes_by(Time time) const { return wakes_at_ <= time; }
 
     // The wire's own thread notifies after it has unlocked the mutex, which the woken threads need at once.
     void notify_all(std::condition_variable& changed) {
-        if (std::this_thread::get_id() == thread_id_ &&
+        if (stand_in_ != &changed && std::this_thread::get_id() == thread_id_ &&
             (to_notify_ == nullptr || to_notify_ == &changed)) {
             to_notify_ = &changed;
         } else {
-            changed.notify_all();
+            notify_now(changed);
         }
+    }
+
+    // The same at once, for a condition variable that may be gone when the mutex is free.
+    void notify_now(std::condition_variable& changed) {
+        if (stand_in_ == &changed) {
+            recall();
+        }
+        changed.notify_all();
     }
 
     void wake() {
@@ -94,6 +142,9 @@ private:
         thread_id_ = std::this_thread::get_id();
         while (true) {
             try {
+                if (failure_) {
+                    std::rethrow_exception(std::exchange(failure_, nullptr));
+                }
                 const Time now = Clock::now();
                 protocol_.tick(now);
                 connect(lock);
@@ -102,6 +153,7 @@ private:
                 if (protocol_.has_ended() && !say_farewell(now)) {
                     break;
                 }
+                ring_.review(now);
                 wait(lock, std::min(turn, next_time()));
             } catch (const JetwayError& error) {
                 close(error);
@@ -109,10 +161,35 @@ private:
                 close(JetwayError("link-lost", error.what()));
             }
         }
-        disconnect(socket_);
+        hang_up();
         owner_.ended();
         thread_id_ = {};
         unlock(lock);
+    }
+
+    bool can_stand_in() const {
+        return gate_.is_usable() && protocol_.is_up() && !is_reading_ && !failure_;
+    }
+
+    // Does the wire's turn, too. The wire's thread is woken only if it must change its plans.
+    void read_as_stand_in() {
+        try {
+            take(read_some(socket_, buffer_));
+            const Time turn = owner_.turn(Clock::now());
+            flush();
+            if (protocol_.has_ended() || std::min(turn, next_time()) < wakes_at_) {
+                wake();
+            }
+        } catch (const std::exception&) {
+            failure_ = std::current_exception();
+            wake();
+        }
+    }
+
+    void recall() {
+        if (stand_in_ != nullptr && !std::exchange(is_recalled_, true)) {
+            recall_.raise();
+        }
     }
 
     void unlock(std::unique_lock<std::mutex>& lock) {
@@ -140,7 +217,7 @@ private:
     }
 
     Time next_time() const {
-        Time next = std::min(protocol_.next_tick(), farewell_by_);
+        Time next = std::min({protocol_.next_tick(), ring_.review_at(), farewell_by_});
         if (is_connecting_) {
             next = std::min(next, connect_by_);
         } else if (!socket_.is_open()) {
@@ -192,8 +269,12 @@ private:
                                ". Start one with `jetway run`, or name another in JETWAY_SOCKET");
     }
 
+    bool can_write() const {
+        return socket_.is_open() && !is_connecting_ && !is_broken_ && !is_shut_;
+    }
+
     void write() {
-        if (!socket_.is_open() || is_connecting_ || is_broken_ || is_shut_) {
+        if (!can_write()) {
             return;
         }
         is_blocked_ = false;
@@ -203,9 +284,13 @@ private:
             if (size == 0) {
                 return;
             }
-            const ssize_t count = write_some(socket_, bytes, size);
+            const ssize_t count =
+                ring_.is_open() ? ring_.write(bytes, size) : write_some(socket_, bytes, size);
             if (count >= 0) {
                 protocol_.written(static_cast<std::size_t>(count));
+                if (!ring_.is_open() && ring_.is_wanted(now)) {
+                    protocol_.ask_for_ring();
+                }
             } else if (errno == EAGAIN || errno == EWOULDBLOCK) {
                 is_blocked_ = true;
                 return;
@@ -225,30 +310,46 @@ private:
         wakes_at_ = wakes_at_ > now ? std::min(wakes_at_, next) : next;
         const Time until = wakes_at_;
         awaits_room_ = is_blocked_;
-        const bool writes = is_connecting_ || is_blocked_;
-        const int events = (is_connecting_ ? 0 : POLLIN) | (writes ? POLLOUT : 0);
-        std::array<pollfd, 2> both{pollfd{waker_.fd(), POLLIN, 0},
-                                   pollfd{socket_.get(), static_cast<short>(events), 0}};
+        const bool awaits_bell = is_blocked_ && ring_.is_open();
+        const bool writes = is_connecting_ || (is_blocked_ && !awaits_bell);
+        const int readable = gate_.is_usable() ? gate_.fd() : is_connecting_ ? -1 : socket_.get();
+        std::array<pollfd, 4> all{pollfd{waker_.fd(), POLLIN, 0}, pollfd{readable, POLLIN, 0},
+                                  pollfd{writes ? socket_.get() : -1, POLLOUT, 0},
+                                  pollfd{awaits_bell ? ring_.bell() : -1, POLLIN, 0}};
+        gate_.set_shut(false);  // a signal handler may keep the stand-in from ever reading
 
         unlock(lock);
-        ::poll(both.data(), both.size(), milliseconds_until(until));
-        const int happened = both[1].revents;
-        ssize_t count = -1;
-        int error = EAGAIN;
-        if (!is_connecting_ && (happened & ~POLLOUT) != 0) {
-            count = ::recv(socket_.get(), buffer_.data(), buffer_.size(), 0);
-            error = errno;
-        }
+        ::poll(all.data(), all.size(), milliseconds_until(until));
         lock.lock();
 
-        if (both[0].revents != 0) {
+        if (all[0].revents != 0) {
             waker_.clear();
             is_woken_ = false;
         }
+        if (all[3].revents != 0 && !ring_.answer_bell()) {
+            is_broken_ = true;
+            is_blocked_ = false;
+        }
         if (is_connecting_) {
-            finish_connect(happened != 0);
-        } else if (count > 0 && !protocol_.has_ended()) {
-            protocol_.received(buffer_.data(), static_cast<std::size_t>(count), Clock::now());
+            finish_connect(all[2].revents != 0);
+        } else if (all[1].revents != 0 && !failure_) {
+            is_reading_ = true;
+            lock.unlock();
+            Received received = read_some(socket_, buffer_);
+            lock.lock();
+            is_reading_ = false;
+            take(std::move(received));
+        }
+    }
+
+    void take(Received received) {
+        const auto& [count, error, attached] = received;
+        if (count > 0 && !protocol_.has_ended()) {
+            const Time now = Clock::now();
+            if (attached[1].is_open()) {
+                ring_.open(attached[0], std::move(received.attached[1]), now);
+            }
+            protocol_.received(buffer_.data(), static_cast<std::size_t>(count), now);
         } else if (count == 0) {
             throw JetwayError("link-lost", "the router closed the connection");
         } else if (count < 0 && error != EAGAIN && error != EWOULDBLOCK && error != EINTR) {
@@ -276,12 +377,20 @@ private:
         }
         is_connecting_ = false;
         addresses_.clear();
+        gate_.attach(socket_);
         protocol_.connected(Clock::now());
+    }
+
+    void hang_up() {
+        recall();
+        gate_.detach();
+        ring_.close();
+        disconnect(socket_);
     }
 
     void close(const JetwayError& why) {
         const bool tries_next = is_connecting_ && !addresses_.empty();
-        disconnect(socket_);
+        hang_up();
         is_connecting_ = is_blocked_ = is_broken_ = false;
         if (!tries_next) {
             protocol_.disconnected(why, Clock::now());
@@ -298,6 +407,15 @@ private:
     Signal waker_;
     bool is_woken_ = false;
     std::vector<std::uint8_t> buffer_ = std::vector<std::uint8_t>(std::size_t{256} << 10U);
+
+    // The thread of the program that reads in place of the wire's waits for this.
+    const std::condition_variable* stand_in_ = nullptr;
+    Signal recall_;
+    bool is_recalled_ = false;
+    bool is_reading_ = false;     // the wire's thread, without the mutex
+    std::exception_ptr failure_;  // of the stand-in's read. The wire's thread closes the connection
+    Gate gate_;
+    Ring ring_;
 
     Endpoint endpoint_;
     std::vector<SocketAddress> addresses_;  // to be tried, the next one last
