@@ -115,6 +115,10 @@ bool Cursor::read_long_map(std::uint32_t& entries) {
 }
 
 bool Cursor::read_array(std::uint32_t& elements) {
+    if (at_ < bytes_.size() && (bytes_[at_] & 0xf0U) == 0x90U) {  // at most 15 elements
+        elements = bytes_[at_++] & 0x0fU;
+        return true;
+    }
     Head head;
     if (!take(Type::array, head)) {
         return false;
@@ -133,7 +137,7 @@ bool Cursor::read_long_text(std::string_view& text) {
     return true;
 }
 
-bool Cursor::read_binary(base::ByteView& bytes) {
+[[gnu::flatten]] bool Cursor::read_binary(base::ByteView& bytes) {
     Head head;
     if (!take(Type::binary, head)) {
         return false;

@@ -91,7 +91,7 @@ private:
         }
     }
 
-    void write_next() {
+    [[gnu::flatten]] void write_next() {
         Reader* reader = find_reader(queue.front()->reader);
         if (const MessagePtr& next = queue.front()->message;
             reader != nullptr && next && !next->is_gone() &&
@@ -127,7 +127,7 @@ private:
     }
 
     // The peer would close the feed, and each new feed would begin with the same message.
-    void drop_too_large() {
+    [[gnu::noinline]] void drop_too_large() {
         const Queue::Entry entry = queue.pop(&QueueCounts::dropped);
         on_taken(entry);
         context_.note_refusal(

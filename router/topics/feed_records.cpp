@@ -14,6 +14,10 @@ namespace {
 // Every message is written with this. Packer would grow the vector for each number.
 class HeadWriter {
 public:
+    // It leaves room for so many bytes at the front.
+    explicit HeadWriter(std::size_t room = 0) : size_(room) {}
+
+    std::uint8_t* front() { return buffer_.data(); }
     void write(const char* bytes, std::size_t size) {
         std::memcpy(buffer_.data() + size_, bytes, size);
         size_ += size;
@@ -48,8 +52,8 @@ public:
     msgpack::packer<HeadWriter> pack{*this};
 
 private:
-    std::array<std::uint8_t, record_head_max> buffer_;
-    std::size_t size_ = 0;
+    std::array<std::uint8_t, envelope::header_size + record_head_max> buffer_;
+    std::size_t size_;
 };
 
 // A message has eight numbers, so their usual forms are read inline.
@@ -94,7 +98,7 @@ bool read_message_record(envelope::Cursor& from, Record& record) {
 
 }  // namespace
 
-bool read_record(base::ByteView body, Record& record) {
+[[gnu::flatten]] bool read_record(base::ByteView body, Record& record) {
     using Verb = Record::Verb;
     envelope::Cursor from(body);
     std::uint32_t size = 0;
@@ -124,10 +128,10 @@ bool read_record(base::ByteView body, Record& record) {
     }
 }
 
-void append_record(base::Bytes& to, const Record& record) {
+[[gnu::flatten]] void append_record(base::Bytes& to, const Record& record) {
     using Verb = Record::Verb;
     constexpr std::array<std::uint32_t, 7> sizes = {8, 2, 9, 3, 3, 4, 2};
-    HeadWriter head;
+    HeadWriter head(envelope::header_size);
     const auto verb = static_cast<std::uint8_t>(record.verb);
     head.pack.pack_array(sizes[verb]).pack_uint8(verb);
     if (record.verb == Verb::message) {
@@ -158,13 +162,14 @@ void append_record(base::Bytes& to, const Record& record) {
         head.text(record.code);
         head.text(record.why);
     }
-    envelope::append_header(to, {.kind = envelope::Kind::topic, .pin = {}},
-                            head.written().size() + (record.data ? record.data->size() : 0));
+    const std::size_t size = head.written().size() + (record.data ? record.data->size() : 0);
+    envelope::write_header(head.front(), {.kind = envelope::Kind::topic, .pin = {}},
+                           size - envelope::header_size);
     base::append(to, head.written());
 }
 
-void append_for_client(base::Bytes& to, std::string_view topic, Missed missed,
-                       std::optional<base::ByteView> data) {
+[[gnu::flatten]] void append_for_client(base::Bytes& to, std::string_view topic, Missed missed,
+                                        std::optional<base::ByteView> data) {
     HeadWriter head;
     head.pack.pack_array(3);
     head.text(topic);

@@ -10,6 +10,7 @@ namespace jetway::router::topics {
 namespace {
 
 constexpr std::size_t allocation_overhead = 48;
+constexpr std::size_t spare_bytes_max = 16U << 10U;
 constexpr std::size_t value_entry_bytes = 80;
 
 // The most that each one may keep, so that the sum is within `limit`.
@@ -44,8 +45,9 @@ std::size_t fair_level(const auto& holders, const auto& bytes_of, std::size_t li
 
 }  // namespace
 
-Message::Message(Memory& memory, base::LocalPtr<const Origin> from, const Stamp& numbers,
-                 std::string_view topic, std::optional<base::ByteView> data)
+[[gnu::flatten]] Message::Message(Memory& memory, base::LocalPtr<const Origin> from,
+                                  const Stamp& numbers, std::string_view topic,
+                                  std::optional<base::ByteView> data)
     : origin(std::move(from)),
       stamp(numbers),
       is_repeat(numbers.count == 0),
@@ -55,12 +57,25 @@ Message::Message(Memory& memory, base::LocalPtr<const Origin> from, const Stamp&
       is_gone_(!data),
       is_last_(!data) {
     const base::ByteView rest = data.value_or(base::ByteView());
-    bytes_.reserve(topic.size() + rest.size());
+    if (const std::size_t size = topic.size() + rest.size(); memory.spare_.capacity() == size) {
+        bytes_.swap(memory.spare_);
+    } else {
+        bytes_.reserve(size);
+    }
     base::append(bytes_, base::as_bytes(topic));
     base::append(bytes_, rest);
     (older_ != nullptr ? older_->newer_ : memory.oldest_) = this;
     memory.newest_ = this;
     hold(sizeof(Message) + allocation_overhead + bytes_.size());
+}
+
+// A full log drops one message for each new one, which often has the same size.
+Message::~Message() {
+    if (memory_ != nullptr && bytes_.size() <= spare_bytes_max) {
+        bytes_.clear();
+        bytes_.swap(memory_->spare_);
+    }
+    evict();
 }
 
 std::uint64_t Message::key() const {

@@ -60,7 +60,7 @@ public:
             std::string_view topic, std::optional<base::ByteView> data);
     Message(const Message&) = delete;
     Message& operator=(const Message&) = delete;
-    ~Message() { evict(); }
+    ~Message();
 
     std::string_view topic() const { return base::as_text(bytes_).substr(0, topic_size_); }
     base::ByteView data() const { return base::ByteView(bytes_).subspan(topic_size_); }
@@ -167,6 +167,7 @@ private:
     friend class Message;
     std::size_t limit_use(Message::Use use, Shares& shares, std::size_t bytes);
 
+    base::Bytes spare_;  // the emptied bytes of the last message that has ended
     Message* oldest_ = nullptr;
     Message* newest_ = nullptr;
     std::size_t used_ = 0;

@@ -205,8 +205,9 @@ Stamp Publications::last_stamp(const Values::Value* known, std::string_view topi
     return {.serial = serial, .first = first, .count = count};
 }
 
-base::Result<void> Publications::add(Name& name, Publisher& publisher, std::string_view topic,
-                                     base::ByteView data, bool is_restored) {
+[[gnu::flatten]] base::Result<void> Publications::add(Name& name, Publisher& publisher,
+                                                      std::string_view topic, base::ByteView data,
+                                                      bool is_restored) {
     const Options& options = context_.options;
     const Values::Value* known = name.store->values.find(topic);
     if (known == nullptr && !is_topic(topic)) {
@@ -305,7 +306,7 @@ void Publications::apply_rules() {
     review();
 }
 
-void Publications::end_values(Name& name, const std::vector<MessagePtr>& values) {
+[[gnu::noinline]] void Publications::end_values(Name& name, const std::vector<MessagePtr>& values) {
     for (const MessagePtr& value : values) {
         Stamp stamp = value->stamp;
         name.store->ended_serial = std::max(name.store->ended_serial, stamp.serial);

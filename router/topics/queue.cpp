@@ -93,7 +93,7 @@ Queue::Place Queue::find(const Message& like, ReaderId reader, bool is_gone) {
 }
 
 // `gone` never replaces a value, because the final value must arrive.
-bool Queue::replace(const MessagePtr& message, ReaderId reader, Missed missed) {
+[[gnu::noinline]] bool Queue::replace(const MessagePtr& message, ReaderId reader, Missed missed) {
     const auto gone = find(*message, reader, true);
     const auto value = message->is_gone() ? entries_.end() : find(*message, reader, false);
     const auto place = value != entries_.end() ? value : gone;
@@ -217,7 +217,7 @@ void Queue::remove_evicted() {
 }
 
 // It makes room for many messages at once, because it visits all of them. The newest one stays.
-void Queue::shorten() {
+[[gnu::noinline]] void Queue::shorten() {
     Shares shares;
     for (const Entry& entry : entries_) {
         if (entry.bytes > 0) {

@@ -227,7 +227,7 @@ Missed RemoteSequence::missed_since(const Tally& known, const Stamp& stamp, Miss
     return is_lost_end || (is_lost_in_restart && carried == 0) ? missed_unknown : carried;
 }
 
-void RemoteSequence::on_message(const MessagePtr& message, Missed missed) {
+[[gnu::flatten]] void RemoteSequence::on_message(const MessagePtr& message, Missed missed) {
     on_progress();
     const Stamp& stamp = message->stamp;
     const std::uint64_t before =
@@ -250,7 +250,7 @@ void RemoteSequence::on_message(const MessagePtr& message, Missed missed) {
     deliver(message, missed);
 }
 
-void RemoteSequence::on_value(const MessagePtr& message, Missed missed) {
+[[gnu::noinline]] void RemoteSequence::on_value(const MessagePtr& message, Missed missed) {
     const Values::Value* known = store->values.find(message->topic());
     if (message->is_gone()) {
         if (known != nullptr) {

@@ -275,7 +275,7 @@ void Outlet::begin_scan(ReaderId reader) {
     wake();
 }
 
-void Outlet::scan_once() {
+[[gnu::noinline]] void Outlet::scan_once() {
     if (Reader* reader = find_reader(scanning_.front()); reader != nullptr && reader->scan()) {
         scanning_.splice(scanning_.end(), scanning_, scanning_.begin());
     } else {

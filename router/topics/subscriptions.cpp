@@ -131,7 +131,7 @@ private:
     }
 
     // A frame has the messages of one source. A large message has its own, and isn't copied.
-    void send_batch(Connection& to) {
+    [[gnu::flatten]] void send_batch(Connection& to) {
         const auto is_large = [](const Queue::Entry& one) {
             return one.message->size() >= terminal::OutputQueue::large;
         };

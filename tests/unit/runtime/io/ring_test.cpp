@@ -21,7 +21,7 @@ struct RingPair {
     void offer() {
         stream->offer_ring(base::as_bytes("offer"));
         base::Bytes buffer(16);
-        detail::Received received = detail::read_some(socket, buffer);
+        detail::Received received = detail::read_some(socket, buffer.data(), buffer.size());
         memory = std::move(received.attached[0]);
         if (memory.is_open()) {
             ring.open(memory, std::move(received.attached[1]), {});

@@ -73,7 +73,11 @@ inline void make_durable(Call& call, Duration expires) {
 inline void pack_fields(Call& call, const Headers& headers, const JetwayError* error,
                         const Value& data) {
     constexpr std::size_t small_size = 112;  // saves most envelopes several reallocations
-    call.rest.reserve(small_size);
+    const Bytes* bytes = data.get_if<Bytes>();
+    const std::string* text = data.get_if<std::string>();
+    call.rest.reserve(small_size + (bytes != nullptr  ? bytes->size()
+                                    : text != nullptr ? text->size()
+                                                      : 0));
     Packer packer(call.rest);
     if (!headers.empty()) {
         packer.text("headers").map(headers.size());

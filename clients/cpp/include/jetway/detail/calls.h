@@ -98,6 +98,7 @@ public:
             passing_fields_ = message.fields;
             passing_to_ = message.destination;
             passing_head_.clear();
+            unsettled_.end_run();
             write_header(passing_head_, FrameKind::envelope, 0, settles_flag);
             Packer(passing_head_).map(1 + message.fields).text("destination").text(passing_to_);
         }

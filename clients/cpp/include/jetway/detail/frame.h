@@ -315,7 +315,7 @@ private:
         opened.cancellation.attempt_ = attempt;
         opened.cancellation.call_suffix_ = call_suffix_;
         Unpacker reader(body_.data() + begin_, end_ - begin_);
-        opened.data = reader.at_end() ? Value() : reader.value();
+        reader.at_end() ? static_cast<void>(opened.data = {}) : reader.replace(opened.data);
         if (!reader.at_end()) {
             throw JetwayError("bad-data", "the envelope has bytes after its data");
         }

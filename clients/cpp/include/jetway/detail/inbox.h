@@ -89,7 +89,10 @@ public:
         service.capabilities = std::move(capabilities);
     }
     bool has(const std::string& name) const { return services_.count(name) != 0; }
-    void remove(const std::string& name) { services_.erase(name); }
+    void remove(const std::string& name) {
+        services_.erase(name);
+        running_job_ = 0;
+    }
 
     // Returns an error if the envelope must be refused.
     std::optional<JetwayError> put(Incoming& incoming, Time now) {
@@ -157,8 +160,10 @@ public:
     // is one, too, it takes over the job. Otherwise nothing changes. `now` may be a little old.
     bool take_next_one_way(Job& job, Time now) {
         const auto found = asked_.find(job.number);
-        const auto service =
-            found != asked_.end() ? services_.find(found->second.service) : services_.end();
+        if (found != asked_.end() && std::exchange(running_job_, job.number) != job.number) {
+            running_service_ = services_.find(found->second.service);
+        }
+        const auto service = found != asked_.end() ? running_service_ : services_.end();
         if (service == services_.end() || !flows_.has_allowance()) {
             return false;
         }
@@ -422,6 +427,8 @@ private:
     bool has_set_aside_ = false;
     bool has_given_up_ = false;
     Services services_;
+    std::uint64_t running_job_ = 0;  // the last one of take_next_one_way(), and its service
+    Services::iterator running_service_;
     std::deque<Job> ready_[2];              // for Runner::main and Runner::threads
     std::map<std::uint64_t, Asked> asked_;  // what has no answer yet, by the job's number
     std::uint64_t next_number_ = 1;

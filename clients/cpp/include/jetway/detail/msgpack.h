@@ -189,7 +189,19 @@ public:
     const std::uint8_t* at() const { return at_; }
     bool at_end() const { return at_ == end_; }
 
-    Value value() { return value(0); }
+    Value value() { return value(next(), 0); }
+    // The same into `old`, whose memory a text or bytes can use again.
+    void replace(Value& old) {
+        const Item item = next();
+        if (const Bytes* bytes = old.get_if<Bytes>(); bytes != nullptr && item.type == Type::bytes) {
+            const std::uint8_t* begin = take(item.size);
+            const_cast<Bytes*>(bytes)->assign(begin, at_);
+        } else if (const auto* text = old.get_if<std::string>(); text != nullptr && item.type == Type::text) {
+            *const_cast<std::string*>(text) = take_text(item.size);
+        } else {
+            old = value(item, 0);
+        }
+    }
 
     // The number of entries of a map. The entries follow.
     std::uint64_t map() {
@@ -205,6 +217,14 @@ public:
         const Item item = next();
         if (item.type != Type::array) {
             throw JetwayError("bad-data", "an array is expected");
+        }
+        return item.size;
+    }
+
+    std::uint64_t natural() {
+        const Item item = next();
+        if (item.type != Type::positive) {
+            throw JetwayError("bad-data", "a number from 0 is expected");
         }
         return item.size;
     }
@@ -267,8 +287,7 @@ private:
         std::uint64_t size;  // or the value itself
     };
 
-    Value value(int depth) {
-        const Item item = next();
+    Value value(const Item item, int depth) {
         switch (item.type) {
             case Type::nil:
                 return {};
@@ -303,7 +322,7 @@ private:
                 Value::Array array;
                 array.reserve(checked_count(item.size, depth));
                 for (std::uint64_t left = item.size; left > 0; --left) {
-                    array.push_back(value(depth + 1));
+                    array.push_back(value(next(), depth + 1));
                 }
                 return array;
             }
@@ -313,8 +332,8 @@ private:
         Value::Map map;
         map.reserve(checked_count(item.size, depth));
         for (std::uint64_t left = item.size; left > 0; --left) {
-            Value key = value(depth + 1);
-            map.emplace_back(std::move(key), value(depth + 1));
+            Value key = value(next(), depth + 1);
+            map.emplace_back(std::move(key), value(next(), depth + 1));
         }
         return map;
     }

@@ -145,9 +145,11 @@ private:
     // A topic that has a last value was checked before.
     bool remember(std::string_view topic, std::string_view data) {
         bool is_new = false;
-        if (const auto found = by_topic_.find(topic); found != by_topic_.end()) {
+        const bool is_as_before = !values_.empty() && values_.back().topic == topic;
+        if (const auto found = is_as_before ? by_topic_.end() : by_topic_.find(topic);
+            found != by_topic_.end()) {
             values_.splice(values_.end(), values_, found->second);
-        } else {
+        } else if (!is_as_before) {
             check_topic(topic, false);
             if (names_.size() >= names_max) {
                 names_.clear();

@@ -13,7 +13,6 @@
 #include <cstring>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "jetway/detail/endpoint.h"
 #include "jetway/detail/fork.h"
@@ -136,7 +135,7 @@ struct Received {
     std::array<Descriptor, 2> attached;
 };
 
-inline Received read_some(const Descriptor& socket, std::vector<std::uint8_t>& buffer) {
+inline Received read_some(const Descriptor& socket, std::uint8_t* buffer, std::size_t size) {
 #ifdef MSG_CMSG_CLOEXEC
     constexpr int flags = MSG_CMSG_CLOEXEC;
 #else
@@ -144,7 +143,7 @@ inline Received read_some(const Descriptor& socket, std::vector<std::uint8_t>& b
 #endif
     std::array<int, 2> numbers{-1, -1};
     alignas(cmsghdr) char control[CMSG_SPACE(sizeof numbers)];
-    iovec bytes{buffer.data(), buffer.size()};
+    iovec bytes{buffer, size};
     msghdr message{};
     message.msg_iov = &bytes;
     message.msg_iovlen = 1;

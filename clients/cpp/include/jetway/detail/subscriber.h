@@ -66,7 +66,7 @@ public:
         std::uint64_t left = reader.array();
         delivery.messages.reserve(static_cast<std::size_t>(std::min(left, reserved_max)));
         for (; left > 0; --left) {
-            delivery.messages.push_back(read_message(reader, source));
+            read_message(reader, source, delivery.messages.emplace_back());
         }
         if (!position.is_nil()) {
             if (positions_.size() >= sources_max && positions_.count(std::string(source)) == 0) {
@@ -133,13 +133,12 @@ private:
         }
     }
 
-    PackedMessage read_message(Unpacker& reader, std::string_view source) {
+    void read_message(Unpacker& reader, std::string_view source, PackedMessage& message) {
         std::uint64_t fields = reader.array();
-        PackedMessage message;
         message.source = source;
         message.topic = reader.view();
         if (!reader.take_nil()) {
-            message.missed = reader.value().as<std::uint64_t>();
+            message.missed = reader.natural();
         }
         message.gone = reader.take_nil();
         message.data = message.gone ? std::string_view() : reader.view();
@@ -149,7 +148,6 @@ private:
         if (options_.latest) {
             note_shown(message);
         }
-        return message;
     }
 
     void note_shown(const PackedMessage& message) {

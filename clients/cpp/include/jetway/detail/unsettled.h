@@ -50,15 +50,14 @@ public:
         make_room();
     }
     // The same for a message whose frame begins with `head`. Small ones that follow each other are
-    // kept as one batch, so that each needs no memory of its own.
+    // kept as one batch, so that each needs no memory of its own. Call end_run() between destinations.
     void add_to_run(std::uint64_t number, std::uint64_t id, const Bytes& head, Call& message) {
         message.is_message = true;
         const std::size_t size = head.size() + message.rest.size();
         if (message.fields > 1 || size > run_bytes_max / 8) {
             return add({number, id, std::move(message)});
         }
-        const bool follows = run_ != nullptr && run_->first + 1 == earlier_ + number &&
-                             run_->second.call.destination == message.destination;
+        const bool follows = run_ != nullptr && run_->first + 1 == earlier_ + number;
         if (!follows || run_->second.call.rest.size() + size > run_bytes_max) {
             Call batch;
             batch.kind = Call::Kind::send;
@@ -77,6 +76,7 @@ public:
         bytes_ += size;
         make_room();
     }
+    void end_run() { run_ = nullptr; }
     // True if a message has a higher number on this connection.
     bool has_beyond(std::uint64_t number) const {
         return !kept_.empty() && kept_.rbegin()->first > earlier_ + number;

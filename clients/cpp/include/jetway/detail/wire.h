@@ -8,6 +8,7 @@
 #include <condition_variable>
 #include <exception>
 #include <functional>
+#include <memory>
 #include <mutex>
 #include <string>
 #include <thread>
@@ -174,7 +175,7 @@ private:
     // Does the wire's turn, too. The wire's thread is woken only if it must change its plans.
     void read_as_stand_in() {
         try {
-            take(read_some(socket_, buffer_));
+            take(read_some(socket_, buffer_->data(), buffer_->size()));
             const Time turn = owner_.turn(Clock::now());
             flush();
             if (protocol_.has_ended() || std::min(turn, next_time()) < wakes_at_) {
@@ -335,7 +336,7 @@ private:
         } else if (all[1].revents != 0 && !failure_) {
             is_reading_ = true;
             lock.unlock();
-            Received received = read_some(socket_, buffer_);
+            Received received = read_some(socket_, buffer_->data(), buffer_->size());
             lock.lock();
             is_reading_ = false;
             take(std::move(received));
@@ -349,7 +350,7 @@ private:
             if (attached[1].is_open()) {
                 ring_.open(attached[0], std::move(received.attached[1]), now);
             }
-            protocol_.received(buffer_.data(), static_cast<std::size_t>(count), now);
+            protocol_.received(buffer_->data(), static_cast<std::size_t>(count), now);
         } else if (count == 0) {
             throw JetwayError("link-lost", "the router closed the connection");
         } else if (count < 0 && error != EAGAIN && error != EWOULDBLOCK && error != EINTR) {
@@ -406,7 +407,8 @@ private:
     std::condition_variable* to_notify_ = nullptr;
     Signal waker_;
     bool is_woken_ = false;
-    std::vector<std::uint8_t> buffer_ = std::vector<std::uint8_t>(std::size_t{256} << 10U);
+    using Buffer = std::array<std::uint8_t, std::size_t{256} << 10U>;
+    const std::unique_ptr<Buffer> buffer_{new Buffer};  // not zeroed, so unused pages cost nothing
 
     // The thread of the program that reads in place of the wire's waits for this.
     const std::condition_variable* stand_in_ = nullptr;
