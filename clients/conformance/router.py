@@ -246,6 +246,8 @@ class Router:
     def _obey(self, connection, got):
         if got.kind == "HELLO":
             self._greet(connection, got.value)
+        elif got.kind == "RING":  # a router needn't answer it
+            return
         elif got.kind == "PING":
             connection.pings.append(got.body)
             self.answer_pings(self.answers_pings)

@@ -9,12 +9,14 @@
 #include <cerrno>
 
 #include "base/ensure.h"
+#include "runtime/io/files/file.h"
 
 namespace jetway::io {
 namespace {
 
 constexpr std::size_t ring_bytes = RingMemory::header_bytes + (std::size_t{1} << 20U);
 constexpr std::size_t rings_max = 32;
+constexpr std::size_t files_left_free = 64;  // connections matter more than rings
 
 // A Unix socket takes a frame of a few bytes whole, or not at all.
 bool send_descriptors(int socket, base::ByteView frame, const std::array<int, 2>& descriptors) {
@@ -43,7 +45,9 @@ std::shared_ptr<Ring> Ring::offer(LoopState& loop, int socket, base::ByteView fr
     // Without the seals, the peer could shrink the file, and the next read would end this process.
     const Descriptor file(::memfd_create("jetway-ring", MFD_CLOEXEC | MFD_ALLOW_SEALING));
     std::array<int, 2> ends{};
-    if (file.get() < 0 || ::ftruncate(file.get(), ring_bytes) != 0 ||
+    if (file.get() < 0 ||
+        static_cast<std::size_t>(file.get()) + files_left_free >= most_open_files() ||
+        ::ftruncate(file.get(), ring_bytes) != 0 ||
         ::fcntl(file.get(), F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_SEAL) != 0 ||
         ::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends.data()) != 0) {
         return nullptr;
