@@ -265,7 +265,7 @@ export class Protocol extends Connection {
     if (this.phase === "up" && this.urgent.length === 0 && !this.session.isStopping) {
       this.#calls.writeReady(fits, take, now);
     }
-    return pieces.length === 1 && size > LONG ? pieces[0] : size > 0 ? join(pieces, size) : undefined;
+    return pieces.length > 1 ? join(pieces, size) : pieces[0];
   }
 
   /** The operating system has all that next() returned. */
