@@ -4,6 +4,7 @@ import { type Connection, ended, nameIn, unsent } from "./connection.js";
 import type { Arrived } from "./envelope.js";
 import { asFromSend, JetwayError, notRun, withEnvelopes } from "./error.js";
 import { setFlags, SETTLES } from "./frames.js";
+import { LinkedSet } from "./linked_set.js";
 import { again, ANSWER_WAITS, type Call, isAnswer, type Message, nameOf, pack, reply } from "./message.js";
 import { encode, Packed } from "./msgpack.js";
 import { mostBytes, Outbox } from "./outbox.js";
@@ -18,7 +19,7 @@ const MOST_OUTGOING = 64 * MiB; // that waits to be written: then calls are refu
 export class Calls {
   readonly outbox = new Outbox<Message>();
   writing: Message[] = [];
-  readonly messages = new Set<Message>(); // all that aren't done
+  readonly messages = new LinkedSet<Message, "inCalls">("inCalls"); // all that aren't done
   readonly asked = new Map<number, Message>();
   readonly #rolls = new WeakMap<Message, Roll>(); // of the requests to many
   readonly #connection: Connection;
@@ -37,7 +38,7 @@ export class Calls {
     const { destination, fields, kind, timeout } = call;
     const message: Message = {
       destination, fields, call, size: mostBytes(destination, fields), deadline: now + timeout,
-      number: kind === "send" ? 0 : ++this.#lastNumber, answers: [], written: false, ordinal: 0,
+      number: kind === "send" ? 0 : ++this.#lastNumber, answers: [], written: false, ordinal: 0, inCalls: undefined, inOutbox: undefined,
       callKey: fields.id !== undefined || fields.replyTo !== undefined ? ++this.#lastNumber : undefined,
       mark: kind === "send" ? ++this.#lastMark : undefined,
     };

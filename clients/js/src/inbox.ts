@@ -1,7 +1,7 @@
 import { Backlog, type MustWait, type Waiting } from "./backlog.js";
 import type { Arrived } from "./envelope.js";
 import type { JetwayError } from "./error.js";
-import { SmallSet } from "./small_set.js";
+import { type Link, LinkedSet } from "./linked_set.js";
 
 /** A name that the program serves. */
 export interface Service {
@@ -34,7 +34,8 @@ export interface Job {
   deadline: number | undefined;
   cancelled: boolean;
   /** Called when it is cancelled. It must not call the protocol at once. */
-  onCancel?: () => void;
+  onCancel: (() => void) | undefined;
+  inInbox: Link<Job> | undefined;
 }
 
 /** What is known of one service. */
@@ -58,7 +59,7 @@ export interface Attachment {
 /** The services of a program, and the envelopes that wait for their handlers. */
 export class Inbox {
   readonly attachments = new Map<string, Attachment>();
-  readonly jobs = new SmallSet<Job>();
+  readonly jobs = new LinkedSet<Job, "inInbox">("inInbox");
   /** The bytes that wait for handlers. */
   bytes = 0;
   /** How many envelopes have ever come in. */

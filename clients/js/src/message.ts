@@ -4,6 +4,7 @@ import type { Arrived } from "./envelope.js";
 import type { JetwayError } from "./error.js";
 import { ENVELOPE, frame, plainEnvelope } from "./frames.js";
 import type { Attachment } from "./inbox.js";
+import type { Link } from "./linked_set.js";
 import type { Packed } from "./msgpack.js";
 import { type Fields, mostBytes } from "./outbox.js";
 import type { JobRecord } from "./progress.js";
@@ -42,6 +43,8 @@ export interface Message {
   readonly answers: Arrived[];
   written: boolean; // that has begun
   ordinal: number; // its place among the envelopes of its connection, in a session. A batch has that of its last one
+  inCalls: Link<Message> | undefined;
+  inOutbox: Link<Message> | undefined;
 }
 
 /** What a router has handed back. It is written instead of a message's `fields`. */
@@ -54,7 +57,7 @@ export interface Returned {
 export function reply(destination: string, fields: Fields, now: number, from?: Attachment, job?: JobRecord, trace?: Trace): Message {
   return {
     destination, fields, from, job, trace, size: mostBytes(destination, fields), deadline: now + ANSWER_WAITS, number: 0,
-    answers: [], written: false, ordinal: 0,
+    answers: [], written: false, ordinal: 0, inCalls: undefined, inOutbox: undefined,
   };
 }
 

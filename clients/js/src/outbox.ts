@@ -1,4 +1,5 @@
 import type { Batch } from "./batch.js";
+import { type Link, LinkedSet } from "./linked_set.js";
 import { Packed } from "./msgpack.js";
 
 /** The fields of an envelope that its sender chooses, besides the destination. */
@@ -19,9 +20,10 @@ export interface Fields {
 }
 
 /** What waits in an Outbox. */
-export interface Outgoing {
+export interface Outgoing<T> {
   readonly destination: string;
   readonly size: number;
+  inOutbox: Link<T> | undefined;
 }
 
 const size = (value: unknown) => (value instanceof Packed ? value.bytes.length : 0);
@@ -49,12 +51,12 @@ class Hold<T> extends Set<T> {
  * What waits to be written, in order. What the router holds waits aside, until it allows some bytes or says RESUME. So the
  * order stays for each destination, and a slow one doesn't keep the others back.
  */
-export class Outbox<T extends Outgoing> {
+export class Outbox<T extends Outgoing<T>> {
   /** The bytes of everything that waits. */
   bytes = 0;
   /** The part of them that is held. */
   heldBytes = 0;
-  #ready = new Set<T>();
+  readonly #ready = new LinkedSet<T, "inOutbox">("inOutbox");
   #held = new Map<string, Hold<T>>();
   #progressAt = -Infinity;
 
@@ -93,7 +95,10 @@ export class Outbox<T extends Outgoing> {
 
   /** Puts items before all others. Nothing may be held. */
   prepend(items: readonly T[]): void {
-    this.#ready = new Set([...items, ...this.#ready]);
+    for (const item of new Set([...items, ...this.#ready])) {
+      this.#ready.delete(item);
+      this.#ready.add(item);
+    }
     this.bytes += items.reduce((sum, item) => sum + item.size, 0);
   }
 

@@ -677,7 +677,9 @@ export class Protocol extends Connection {
     this.urgent = this.urgent.concat(this.topics.close(ended()));
     this.#calls.failAll(ended());
     this.#services.failUnattached(ended());
-    this.#calls.messages.forEach((message) => this.#calls.giveUp(message, "the client was closed"));
+    for (const message of this.#calls.messages) {
+      this.#calls.giveUp(message, "the client was closed");
+    }
     if (this.address === "") {
       this.unsettled.failAll("the client was closed while its router was away");
     }

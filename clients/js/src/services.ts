@@ -156,7 +156,8 @@ export class Services {
       if (now - next.since >= LONG_WAIT) {
         this.#connection.host.warn("late", `an envelope to ${service.name} waited ${Math.round((now - next.since) / 1000)} s for its handler`);
       }
-      const job: Job = { at: attachment, arrived: next.arrived, arrivedAt: next.since, since: now, slow: false, deadline, cancelled: false };
+      const job: Job = { at: attachment, arrived: next.arrived, arrivedAt: next.since, since: now, slow: false, deadline, cancelled: false,
+        onCancel: undefined, inInbox: undefined };
       ++attachment.running;
       this.inbox.jobs.add(job);
       this.#connection.due(now + LONG_WORK);
@@ -290,8 +291,8 @@ export class Services {
       const message = `${job.at.service.name} ended before this was done`;
       this.discard(job.arrived, { code: "failed", message, begun: true, causeCode: "given-up" }, now, job.at, job.arrivedAt);
       cancelJob(job);
+      this.inbox.jobs.delete(job);
     }
-    this.inbox.jobs.clear();
   }
 
   // Every envelope that no handler will finish ends here. Only one that has been in the inbox has `arrivedAt`.
