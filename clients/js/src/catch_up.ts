@@ -14,6 +14,7 @@ export class CatchUp {
   readonly #platform: Platform;
   readonly #done: () => void;
   #heardAt = 0; // by the platform's busyTime()
+  #checkAt = 0; // busyTime() runs no faster than the clock, so nothing is needed before this time
   #hasNews = false;
 
   constructor(platform: Platform, done: () => void) {
@@ -28,10 +29,14 @@ export class CatchUp {
   }
 
   /** True if the caller has to wait for `done`. */
-  isNeeded(): boolean {
-    if (!this.isRunning && this.#platform.busyTime() - this.#heardAt >= BLOCKED) {
-      this.isRunning = true;
-      this.#wait(1);
+  isNeeded(now: number): boolean {
+    if (!this.isRunning && now >= this.#checkAt) {
+      const left = BLOCKED - (this.#platform.busyTime() - this.#heardAt);
+      this.#checkAt = now + left;
+      if (left <= 0) {
+        this.isRunning = true;
+        this.#wait(1);
+      }
     }
     return this.isRunning;
   }

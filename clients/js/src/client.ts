@@ -696,16 +696,18 @@ export class BaseClient {
 
   // No timeout may pass for lack of something that has arrived, and is still unread.
   #tick(): void {
-    if (!this.#catchUp.isNeeded()) {
-      this.#protocol.tick(performance.now());
+    const now = performance.now();
+    if (!this.#catchUp.isNeeded(now)) {
+      this.#protocol.tick(now);
       this.#turn();
     }
   }
 
   // Does what is due after every change: writes, and sets the timer.
   #turn(): void {
-    if (this.#transport !== undefined && !this.#writing && this.#protocol.hasOutput && !this.#catchUp.isNeeded()) {
-      const bytes = this.#protocol.next(performance.now());
+    if (this.#transport !== undefined && !this.#writing && this.#protocol.hasOutput) {
+      const now = performance.now();
+      const bytes = this.#catchUp.isNeeded(now) ? undefined : this.#protocol.next(now);
       if (bytes !== undefined) {
         this.#writing = true;
         this.#transport.write(bytes);
