@@ -203,6 +203,7 @@ export class Calls {
     for (const message of written) {
       if (message.call?.kind === "send" && message.written && message.fields.durable === undefined && this.forget(message)) {
         message.call.done([]);
+        message.call = undefined; // the message stays until its outcome, and must not keep the promise alive
       }
     }
   }

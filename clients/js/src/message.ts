@@ -31,7 +31,7 @@ export interface Message {
   readonly fields: Fields;
   readonly size: number;
   readonly deadline: number;
-  readonly call?: Call | undefined;
+  call?: Call | undefined;
   readonly from?: Attachment | undefined;
   readonly trace?: Trace | undefined; // of an answer: for the error that replaces it if it is too large
   readonly job?: JobRecord | undefined; // that it answers
