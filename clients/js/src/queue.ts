@@ -34,7 +34,10 @@ export class Queue<T> {
     }
   }
 
-  [Symbol.iterator](): Iterator<T> {
-    return (this.#items.slice(this.#first) as T[]).values();
+  /** The queue must not change meanwhile. */
+  *[Symbol.iterator](): Iterator<T> {
+    for (let at = this.#first; at < this.#items.length; ++at) {
+      yield this.#items[at] as T;
+    }
   }
 }
