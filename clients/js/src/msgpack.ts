@@ -17,7 +17,6 @@ import { sendable } from "./objects.js";
 import { shortAscii } from "./short_ascii.js";
 
 const SPARE = 16 << 10; // bytes of the buffer for values that are not longer
-const SHORT_ASCII = /^[ -~]{0,31}$/;
 const LONE_SURROGATE = /\p{Surrogate}/u;
 const FIXED_EXTENSION_SIZES = [1, 2, 4, 8, 16];
 const INHERITED_KEYS = new Set(Object.getOwnPropertyNames(Object.prototype));
@@ -299,24 +298,43 @@ class Writer {
   }
 
   #text(value: string): void {
-    if (SHORT_ASCII.test(value)) { // as most keys and names are. TextEncoder is slow for them
-      this.#byte(0xa0 + value.length);
-      const at = this.#grow(value.length);
-      for (let i = 0; i < value.length; i++) {
-        this.#bytes[at + i] = value.charCodeAt(i);
-      }
+    if (value.length < 32 && this.#ascii(value)) { // as most keys and names are. TextEncoder is slow for them
       return;
     }
-    const bytes = toBytes.encode(value);
-    if (bytes.length > value.length && this.loneSurrogates === "refuse" && LONE_SURROGATE.test(value)) {
+    // The size is known only afterwards, so the text begins behind the longest form of it.
+    const begin = this.#grow(5 + value.length);
+    const { read, written } = toBytes.encodeInto(value, this.#bytes.subarray(begin + 5));
+    const rest = read < value.length ? toBytes.encode(value.slice(read)) : undefined;
+    const size = written + (rest?.length ?? 0);
+    if (size > value.length && this.loneSurrogates === "refuse" && LONE_SURROGATE.test(value)) {
       throw new TypeError("can't send a text with half a surrogate pair. toWellFormed() replaces it");
     }
-    if (bytes.length < 32) {
-      this.#byte(0xa0 + bytes.length);
+    this.#at = begin;
+    if (size < 32) {
+      this.#byte(0xa0 + size);
     } else {
-      this.#size(bytes.length, 0xd9, 0xda);
+      this.#size(size, 0xd9, 0xda);
     }
-    this.#raw(bytes);
+    this.#bytes.copyWithin(this.#grow(written), begin + 5, begin + 5 + written);
+    if (rest !== undefined) {
+      this.#raw(rest);
+    }
+  }
+
+  // Writes a short text. Returns false, and writes nothing, unless it is ASCII.
+  #ascii(value: string): boolean {
+    const at = this.#grow(1 + value.length);
+    const bytes = this.#bytes;
+    bytes[at] = 0xa0 + value.length;
+    for (let i = 0; i < value.length; i++) {
+      const code = value.charCodeAt(i);
+      if (code >= 0x80) {
+        this.#at = at;
+        return false;
+      }
+      bytes[at + 1 + i] = code;
+    }
+    return true;
   }
 
   #binary(bytes: Uint8Array): void {

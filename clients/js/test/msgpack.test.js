@@ -2,6 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { runInNewContext } from "node:vm";
 
+import * as theirs from "@msgpack/msgpack";
+
 import { Extension, Timestamp } from "../dist/index.js";
 import { decode, encode, Packed, Reader } from "../dist/msgpack.js";
 
@@ -60,6 +62,19 @@ test("short strings that share a slot of the cache stay apart", () => {
   const strings = Array.from({ length: 20_000 }, (_, index) => index.toString(36));
   const twice = [...strings, "", "\0", "é", ...strings];
   assert.deepStrictEqual(decode(encode(twice)), twice);
+});
+
+test("a text has the same bytes wherever its size changes its form, or the writer's buffer ends", () => {
+  for (const letter of ["a", "\0", "é", "€", "😀"]) {
+    for (const end of [32, 256, 16_384, 65_536]) {
+      for (let size = end - 12; size <= end + 4; ++size) {
+        const text = "a".repeat(size % 4) + letter.repeat(size / Buffer.byteLength(letter));
+        assert.equal(Buffer.compare(encode([text, 1]), theirs.encode([text, 1])), 0, `${size} bytes of ${letter}`);
+        assert.throws(() => encode(`${text}\ud83d`), TypeError);
+        assert.equal(decode(encode(`${text}\ud83d`, 0, "replace")), `${text}\ufffd`);
+      }
+    }
+  }
 });
 
 test("what JavaScript has besides", () => {
