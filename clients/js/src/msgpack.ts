@@ -37,19 +37,15 @@ type LoneSurrogates = "refuse" | "replace";
 
 /** The value in msgpack, behind `reserved` empty bytes. Throws TypeError if it can't be sent. */
 export function encode(value: unknown, reserved = 0, loneSurrogates: LoneSurrogates = "refuse"): Uint8Array {
-  if (value instanceof Uint8Array && value.length < 0x100 && reserved === 0) { // with one copy
-    const packed = allocate(2 + value.length);
-    packed[0] = 0xc4;
-    packed[1] = value.length;
-    packed.set(value, 2);
-    return packed;
-  }
-  if (value instanceof Uint8Array && value.length > LONG && value.length < 2 ** 32 && reserved === 0) {
-    const packed = allocateUnfilled(HEAD_ROOM + 5 + value.length).subarray(HEAD_ROOM);
-    packed[0] = 0xc6;
-    new DataView(packed.buffer).setUint32(HEAD_ROOM + 1, value.length);
-    packed.set(value, 5);
-    withHeadRoom.add(packed);
+  if (value instanceof Uint8Array && value.length < 2 ** 32 && reserved === 0) { // with one copy
+    const { length } = value;
+    const sizeBytes = length < 0x100 ? 1 : length < 0x10000 ? 2 : 4;
+    const packed = allocateWithHeadRoom(1 + sizeBytes + length);
+    packed[0] = 0xc4 + (sizeBytes >> 1);
+    for (let at = 1; at <= sizeBytes; at++) {
+      packed[at] = length >>> (8 * (sizeBytes - at));
+    }
+    packed.set(value, 1 + sizeBytes);
     return packed;
   }
   const writer = spare ?? new Writer();
@@ -65,9 +61,18 @@ export const LONG = 0xffff;
 const HEAD_ROOM = 512;
 const withHeadRoom = new WeakSet<Uint8Array>();
 
+function allocateWithHeadRoom(size: number): Uint8Array {
+  if (size <= POOL) {
+    return allocate(size);
+  }
+  const bytes = allocateUnfilled(HEAD_ROOM + size).subarray(HEAD_ROOM);
+  withHeadRoom.add(bytes);
+  return bytes;
+}
+
 /** `head` and then `data`. The first time, long bytes from encode() need no copy for that. */
 export function prepend(head: Uint8Array, data: Uint8Array): Uint8Array {
-  const fits = data.length > LONG && head.length <= HEAD_ROOM && withHeadRoom.delete(data);
+  const fits = data.length > POOL && head.length <= HEAD_ROOM && withHeadRoom.delete(data);
   const bytes = fits ? new Uint8Array(data.buffer, HEAD_ROOM - head.length) : allocate(head.length + data.length);
   bytes.set(head);
   if (!fits) {
@@ -80,7 +85,7 @@ const nodeBuffer = (globalThis as { Buffer?: { allocUnsafeSlow?(size: number): U
 
 /** So many bytes in a buffer of their own. The caller must overwrite all that anybody will read. */
 export function allocateUnfilled(size: number): Uint8Array {
-  const unfilled = size > LONG ? nodeBuffer?.allocUnsafeSlow?.(size) : undefined;
+  const unfilled = size > POOL ? nodeBuffer?.allocUnsafeSlow?.(size) : undefined;
   return unfilled?.buffer.byteLength === size ? new Uint8Array(unfilled.buffer) : new Uint8Array(size);
 }
 
@@ -131,8 +136,8 @@ export function allocate(size: number): Uint8Array {
 }
 
 /** The same bytes, which don't keep a larger buffer alive. */
-export function copy(bytes: Uint8Array): Uint8Array {
-  const room = allocate(bytes.length);
+export function copy(bytes: Uint8Array, makeRoom = allocate): Uint8Array {
+  const room = makeRoom(bytes.length);
   room.set(bytes);
   return room;
 }
@@ -163,7 +168,7 @@ class Writer {
       this.#bytes.fill(0, this.#grow(reserved), reserved);
     }
     this.#value(value, 0);
-    return this.#result();
+    return this.#result(reserved === 0 ? allocateWithHeadRoom : allocate);
   }
 
   writeEach(head: Uint8Array, values: readonly unknown[], bytesMax: number): { bytes: Uint8Array; sizes: number[] } {
@@ -180,10 +185,10 @@ class Writer {
     return { bytes: this.#result(), sizes };
   }
 
-  #result(): Uint8Array {
+  #result(makeRoom = allocate): Uint8Array {
     const written = this.#bytes.subarray(0, this.#at);
     if (this.#bytes.length === SPARE) {
-      return copy(written);
+      return copy(written, makeRoom);
     }
     this.#bytes = new Uint8Array(SPARE); // the large one goes with the value
     this.#view = new DataView(this.#bytes.buffer);

@@ -5,7 +5,7 @@ import { runInNewContext } from "node:vm";
 import * as theirs from "@msgpack/msgpack";
 
 import { Extension, Timestamp } from "../dist/index.js";
-import { decode, encode, Packed, Reader } from "../dist/msgpack.js";
+import { decode, encode, Packed, prepend, Reader } from "../dist/msgpack.js";
 
 const hex = (bytes) => Buffer.from(bytes).toString("hex");
 const bytes = (text) => new Uint8Array(Buffer.from(text, "hex"));
@@ -73,6 +73,16 @@ test("a text has the same bytes wherever its size changes its form, or the write
         assert.throws(() => encode(`${text}\ud83d`), TypeError);
         assert.equal(decode(encode(`${text}\ud83d`, 0, "replace")), `${text}\ufffd`);
       }
+    }
+  }
+});
+
+test("a head can go before a value of any size, also a second time", () => {
+  for (const size of [0, 255, 256, 4093, 4094, 10_000, 20_000, 65_535, 65_536]) {
+    for (const value of [new Uint8Array(size).fill(7), "x".repeat(size)]) {
+      const packed = encode(value);
+      const heads = [new Uint8Array([1, 2, 3]), new Uint8Array([4, 5])];
+      assert.deepEqual(heads.map((head) => prepend(head, packed)).map(hex), heads.map((head) => hex(head) + hex(theirs.encode(value))));
     }
   }
 });
