@@ -503,7 +503,7 @@ export class BaseClient {
     if (job.cancelled || began >= (job.deadline ?? Infinity)) {
       throw new JetwayError(job.cancelled ? "cancelled" : "timeout", "it has not started");
     }
-    const asked = work.attach(open(job.arrived));
+    const asked = open(job.arrived, work.newEnvelope());
     if (job.arrived.ticket !== undefined && asked.headers?.[MAP_HEADER] !== undefined) {
       return this.#answerItems(handler, asked, work, job.arrived.ticket);
     }
@@ -729,9 +729,11 @@ export class BaseClient {
 }
 
 /** The envelope with its data. Throws JetwayError `bad-data`. */
-function open({ envelope, data }: Arrived): Envelope {
-  const { source, destination, duplicate } = envelope;
-  const opened: Envelope = { source, destination, data: decode(data), duplicate }; // after a spread, more keys are slow
+function open<T extends Envelope>({ envelope, data }: Arrived, opened = {} as T): T {
+  opened.source = envelope.source;
+  opened.destination = envelope.destination;
+  opened.data = decode(data);
+  opened.duplicate = envelope.duplicate;
   for (const key in envelope) {
     if (key !== "source" && key !== "destination" && key !== "data" && key !== "duplicate") {
       (opened as unknown as Record<string, unknown>)[key] = envelope[key as keyof Envelope];

@@ -1,6 +1,6 @@
 // Besides the envelope, a handler gets its signal, its deadline, its attempt, its call's id, and the caller's parts.
 
-import { type Asked, callIdOf, type Envelope } from "./envelope.js";
+import { type Asked, callIdOf } from "./envelope.js";
 import { JetwayError } from "./error.js";
 import type { Job } from "./inbox.js";
 import { within } from "./trace.js";
@@ -31,14 +31,9 @@ export class Work {
     job.onCancel = () => queueMicrotask(() => this.cancel());
   }
 
-  /** Adds the fields of `Asked`. */
-  attach(envelope: Envelope): Asked {
-    new Stamp(envelope, this);
-    Object.defineProperty(envelope, "signal", FIELDS.signal);
-    Object.defineProperty(envelope, "deadline", FIELDS.deadline);
-    Object.defineProperty(envelope, "attempt", FIELDS.attempt);
-    Object.defineProperty(envelope, "callId", FIELDS.callId);
-    return Object.defineProperty(envelope, "parts", FIELDS.parts) as Asked;
+  /** An empty envelope that has the fields of `Asked`. */
+  newEnvelope(): Asked {
+    return new HandlerEnvelope(this) as unknown as Asked;
   }
 
   get signal(): AbortSignal {
@@ -75,21 +70,16 @@ export class Work {
   }
 }
 
-// The fields of a class go onto whatever its base constructor returns. That is much faster than defineProperty().
-function same(object: object): object {
-  return object;
-}
-
-class Stamp extends (same as unknown as new (object: object) => object) {
+// It inherits the fields of `Asked`, because defining them for each envelope took a quarter of a receiver's time.
+class HandlerEnvelope {
   readonly #work: Work;
 
-  constructor(envelope: Envelope, work: Work) {
-    super(envelope);
+  constructor(work: Work) {
     this.#work = work;
   }
 
-  static workOf(stamped: Stamp): Work {
-    return stamped.#work;
+  static workOf(envelope: HandlerEnvelope): Work {
+    return envelope.#work;
   }
 }
 
@@ -97,8 +87,8 @@ class Stamp extends (same as unknown as new (object: object) => object) {
 function field(name: string, get: (work: Work) => unknown): PropertyDescriptor {
   return {
     configurable: true,
-    get(this: Stamp) {
-      return get(Stamp.workOf(this));
+    get(this: HandlerEnvelope) {
+      return get(HandlerEnvelope.workOf(this));
     },
     set(value: unknown) {
       Object.defineProperty(this, name, { value, configurable: true, enumerable: true, writable: true });
@@ -106,10 +96,11 @@ function field(name: string, get: (work: Work) => unknown): PropertyDescriptor {
   };
 }
 
-const FIELDS = {
+Object.defineProperties(HandlerEnvelope.prototype, {
+  constructor: { value: Object }, // so it is printed and compared as a plain object
   signal: field("signal", (work) => work.signal),
   deadline: field("deadline", (work) => work.job.deadline),
   attempt: field("attempt", (work) => work.job.arrived.attempt),
   callId: field("callId", (work) => callIdOf(work.job.arrived)),
   parts: field("parts", (work) => work.parts ?? noParts()),
-};
+});

@@ -8,6 +8,7 @@ import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { inspect } from "node:util";
 
 import { findRouter, routerFolder } from "../dist/find_router.js";
 import { Client, JetwayError } from "../dist/index.js";
@@ -21,6 +22,20 @@ test("a service's own values override the file's, even if they equal the default
   await router.client().serve("web", () => null, { weight: 1, capabilities: [] });
   const { data } = await router.client().request("router@machine-a", { request: "lookup", args: { service: "web" } });
   assert.deepEqual(data.instances.map((row) => [row.weight, row.capabilities]), [[9, ["gpu"]], [1, []]]);
+});
+
+test("a handler's envelope is printed, compared, copied and sent as a plain object", async (test) => {
+  const router = await Router.start(test);
+  let envelope;
+  await router.client().serve("mirror", (asked) => (envelope = asked));
+  const asker = router.client();
+  const { data } = await asker.request("mirror", 7);
+  const plain = { source: asker.address, destination: "mirror", data: 7, duplicate: false, id: envelope.id };
+  assert.deepEqual([envelope, { ...envelope }, structuredClone(envelope), data], [plain, plain, plain, plain]);
+  assert.equal(inspect(envelope), inspect(plain));
+  assert.deepEqual([envelope.attempt, envelope.signal.aborted], [1, false]);
+  envelope.deadline = "mine";
+  assert.deepEqual(envelope, { ...plain, deadline: "mine" });
 });
 
 test("one asks, the other answers", async (test) => {
