@@ -209,6 +209,8 @@ class Router:
             self._fault(f"sent {kind}, although one HELLO lacked `{NEEDS[kind]}`")
         elif flags & SETTLES and "flows" not in connection.granted:
             self._fault("set the flag SETTLES, although one HELLO lacked `flows`")
+        elif kind == "RING":  # a router needn't answer it
+            pass
         elif kind == "WORK":
             self._keep(got._replace(value=in_order(got.value)))
         elif not connection.intake.is_open:
@@ -246,8 +248,6 @@ class Router:
     def _obey(self, connection, got):
         if got.kind == "HELLO":
             self._greet(connection, got.value)
-        elif got.kind == "RING":  # a router needn't answer it
-            return
         elif got.kind == "PING":
             connection.pings.append(got.body)
             self.answer_pings(self.answers_pings)
