@@ -22,6 +22,31 @@ bool is_control(char32_t value) {
            (value >= 0x2028 && value <= 0x202e) || (value >= 0x2066 && value <= 0x2069);
 }
 
+// Puts stand_in(one) in the place of each control character, and of each byte that isn't UTF-8.
+template <typename StandIn>
+std::string without_controls(std::string_view text, const StandIn& stand_in) {
+    std::string result;
+    result.reserve(text.size() + 1);
+    const char* const bytes = text.data();
+    const std::size_t size = text.size();
+    std::size_t copied = 0;
+    for (std::size_t at = 0; at < size;) {
+        if (bytes[at] >= ' ' && bytes[at] < '\x7f') {
+            ++at;
+            continue;
+        }
+        const CodePoint one = base::first_code_point({bytes + at, size - at});
+        const std::size_t end = at + std::max<std::size_t>(1, one.size);
+        if (one.size == 0 || is_control(one.value)) {
+            result.append(bytes + copied, at - copied).append(stand_in(one));
+            copied = end;
+        }
+        at = end;
+    }
+    result += text.substr(copied);
+    return result;
+}
+
 std::string decimal(double value, int digits) {
     std::array<char, 48> text{};
     const int size = std::snprintf(text.data(), text.size(), "%.*f", digits, value);
@@ -31,19 +56,7 @@ std::string decimal(double value, int digits) {
 }  // namespace
 
 std::string printable(std::string_view text) {
-    constexpr std::string_view replacement = "\xef\xbf\xbd";
-    std::string result;
-    result.reserve(text.size());
-    while (!text.empty()) {
-        const CodePoint one = base::first_code_point(text);
-        if (one.size == 0 || is_control(one.value)) {
-            result += replacement;
-        } else {
-            result += text.substr(0, one.size);
-        }
-        text.remove_prefix(std::max<std::size_t>(1, one.size));
-    }
-    return result;
+    return without_controls(text, [](const CodePoint& /*one*/) { return "\xef\xbf\xbd"; });
 }
 
 std::string escaped(std::string_view text) {
@@ -72,19 +85,11 @@ std::string json_line(const envelope::Json& value) {
 }
 
 std::string printable_json(std::string_view text) {
-    std::string result;
-    result.reserve(text.size() + 1);
-    for (std::string_view rest = text; !rest.empty();) {
-        const CodePoint one = base::first_code_point(rest);
-        if (one.size > 0 && is_control(one.value)) {
-            result += "\\u" + base::to_hex(base::Bytes{static_cast<std::uint8_t>(one.value >> 8U),
-                                                       static_cast<std::uint8_t>(one.value)});
-        } else {
-            result += rest.substr(0, one.size);
-        }
-        rest.remove_prefix(std::max<std::size_t>(1, one.size));
-    }
-    return result;
+    return without_controls(text, [](const CodePoint& one) {
+        const base::Bytes digits{static_cast<std::uint8_t>(one.value >> 8U),
+                                 static_cast<std::uint8_t>(one.value)};
+        return one.size > 0 ? "\\u" + base::to_hex(digits) : std::string();
+    });
 }
 
 std::size_t width(std::string_view text) {
