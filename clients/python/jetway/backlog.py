@@ -5,25 +5,33 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterator
 from itertools import chain, filterfalse
-from typing import Generic, Protocol, TypeVar
+from typing import Any, Generic, Protocol, TypeVar
 
 from .messages import Envelope
+
+Job = TypeVar("Job", bound="Waiting")
 
 
 class Waiting(Protocol):
     envelope: Envelope
     size: int
     arrived: float
+    is_bare: bool
+    place: Any
+    later: Any
+    sizes: Any
 
+    def first(self: Job) -> Job: ...
 
-Job = TypeVar("Job", bound=Waiting)
+    def skip(self, count: int) -> None: ...
 
 
 class Backlog(Generic[Job]):
     """The jobs that wait for one handler: first in, first out.
 
     But a job whose answer would have no room is set aside, with all later ones of its source. So each sender keeps
-    its order, and a slow receiver of answers delays no others.
+    its order, and a slow receiver of answers delays no others. A job may stand for several messages, and `count`
+    counts those.
     """
 
     __slots__ = ("_queue", "aside", "count", "size")
@@ -37,12 +45,17 @@ class Backlog(Generic[Job]):
         return self.count
 
     def __iter__(self) -> Iterator[Job]:
+        self._split_all()
         return chain(*self.aside.values(), self._queue)
+
+    @property
+    def first(self) -> Job:
+        return next(chain(*self.aside.values(), self._queue))
 
     def append(self, job: Job) -> None:
         self._queue.append(job)
-        self.count += 1
-        self.size += job.size
+        self.count += 1 + len(job.later)
+        self.size += job.size + sum(job.sizes) if job.later else job.size
 
     def pop(self, must_wait: Callable[[Job], bool] | None) -> Job | None:
         if self.aside:
@@ -51,7 +64,7 @@ class Backlog(Generic[Job]):
                 self.remove(job := min(ready, key=lambda one: one.arrived))
                 return job
         while self._queue:
-            job = self._queue.popleft()
+            job = self._split_first() if self._queue[0].later else self._queue.popleft()
             if must_wait is None or not (job.envelope.source in self.aside or must_wait(job)):
                 self.count -= 1
                 self.size -= job.size
@@ -59,15 +72,43 @@ class Backlog(Generic[Job]):
             self.aside.setdefault(job.envelope.source, deque()).append(job)
         return None
 
-    def pop_many(self, count: int) -> list[Job]:
-        """The first jobs, while none is set aside."""
-        take = self._queue.popleft
-        jobs = [take() for _ in range(count)]
+    def bare_envelopes(self, count: int) -> list[Envelope]:
+        """Those of at most so many first messages, up to one that isn't bare."""
+        envelopes: list[Envelope] = []
+        for job in self._queue:
+            if len(envelopes) >= count or not job.is_bare:
+                break
+            envelopes.append(job.envelope)
+            envelopes += job.later[:count - len(envelopes)]
+        return envelopes
+
+    def drop(self, count: int) -> Iterator[tuple[Any, float, int]]:
+        """Removes the first messages, while none is set aside. Yields the place, arrival and count of each stretch."""
         self.count -= count
-        self.size -= sum([job.size for job in jobs])
-        return jobs
+        while count:
+            job = self._queue[0]
+            later = min(count - 1, len(job.later))
+            yield job.place, job.arrived, 1 + later
+            count -= 1 + later
+            self.size -= job.size + sum(job.sizes[:later])
+            if later < len(job.later):
+                job.skip(1 + later)
+            else:
+                self._queue.popleft()
+
+    def _split_first(self) -> Job:
+        job = self._queue[0].first()
+        self._queue[0].skip(1)
+        return job
+
+    def _split_all(self) -> None:
+        jobs: deque[Job] = deque()
+        while self._queue:
+            jobs.append(self._split_first() if self._queue[0].later else self._queue.popleft())
+        self._queue = jobs
 
     def remove_if(self, is_wanted: Callable[[Job], bool]) -> None:
+        self._split_all()
         self._queue = deque(filterfalse(is_wanted, self._queue))
         self.aside = {source: kept for source, jobs in self.aside.items()
                       if (kept := deque(filterfalse(is_wanted, jobs)))}

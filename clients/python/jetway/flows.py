@@ -37,6 +37,9 @@ class Place(NamedTuple):
     flow: Flow
     number: int
 
+    def after(self, count: int) -> Place:
+        return new_tuple(Place, (self.flow, self.number + count))
+
 
 class Flows:
     """No handler may begin a message while `holds` is true, because a crash would then release a begun message."""
@@ -70,13 +73,14 @@ class Flows:
         flow.marks |= SHARED if is_shared or number != flow.received + 1 else 0
         self._next = Place(flow, number)
 
-    def arrive(self, now: float) -> Place | None:
+    def arrive(self, now: float, count: int = 1) -> Place | None:
+        """Returns the place of the first of these messages."""
         place = self._next
         if place is not None:
             flow, number = place
-            flow.received, flow.used_at = number, now
-            flow.unfinished += 1
-            self._next = new_tuple(Place, (flow, number + 1))
+            flow.received, flow.used_at = number + count - 1, now
+            flow.unfinished += count
+            self._next = new_tuple(Place, (flow, number + count))
         return place
 
     def begin(self, place: Place, is_out_of_turn: bool) -> None:
@@ -91,13 +95,13 @@ class Flows:
         """How many more messages may begin before the router must hear of them."""
         return 0 if self.holds else self._ahead - self._begun if self.is_connected else AHEAD_MAX
 
-    def pass_through(self, places: list[Place]) -> None:
-        """The same as begin() and finish() for each, within `room`."""
-        changed = self._changed
-        for flow, number in places:
-            flow.begun, changed[flow] = number, None
-            flow.unfinished -= 1
-        self._begun += len(places)
+    def pass_through(self, first: Place, count: int) -> None:
+        """The same as begin() and finish() for so many messages, within `room`."""
+        flow, number = first
+        flow.begun = number + count - 1
+        flow.unfinished -= count - 1
+        self._begun += count
+        self.finish(first)
 
     def finish(self, place: Place, kind: int = 0, error: dict[str, Any] | None = None) -> None:
         flow, number = place

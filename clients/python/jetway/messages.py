@@ -21,6 +21,7 @@ SETTLED, FLOW, PROGRESS, RECALL, ASKED = 27, 28, 29, 30, 31
 POSSIBLE_DUPLICATE, SETTLES = 4, 128  # flags
 
 HEADER = struct.Struct(">IBBBB")  # length, kind, flags, hops, size of the pin
+LENGTH = struct.Struct(">I")
 AFTER_LENGTH = HEADER.size - 4    # `length` counts what follows itself
 MAX_FRAME = 16 << 20              # until the router has said what it takes
 LONG_SIZE = 64 << 10              # beyond it, a copy costs more than the code that avoids it
@@ -286,6 +287,7 @@ class FrameReader:
         self._has_views = has_views
         self._partial = bytearray()
         self._needed = 0  # bytes that `_partial` must have before it is worth a look
+        self._data, self._at = b"", 0  # while read() yields: its bytes, and where the next frame begins
 
     @property
     def is_between_frames(self) -> bool:
@@ -308,6 +310,7 @@ class FrameReader:
                 data = b"".join((self._partial, data))
                 self._partial.clear()
         data = bytes(data)  # a caller may pass a view of its buffer
+        self._data = data
         at, end, header_size, unpack_header = 0, len(data), HEADER.size, HEADER.unpack_from
         while end - at >= header_size:
             length, kind, flags, hops, pin = unpack_header(data, at)
@@ -319,12 +322,24 @@ class FrameReader:
             if behind > end:
                 self._needed = 4 + length
                 break
+            self._at = behind
             yield new_tuple(Frame, (kind, flags, hops, data[at + header_size + pin:behind]))
-            at = behind
+            at = self._at
         else:
             self._needed = header_size
+        self._data = b""
         if at < end:
             self._partial += memoryview(data)[at:]
+
+    def read_alike(self, head: bytes) -> list[bytes]:
+        """While read() yields: takes the next whole frames that have `head` after `length`, and returns their rests."""
+        data, at, end, rests = self._data, self._at + 4, len(self._data), []
+        size, length_at = len(head), LENGTH.unpack_from
+        while data.startswith(head, at) and at + size < (behind := at + length_at(data, at - 4)[0]) <= end:
+            rests.append(data[at + size:behind])
+            at = behind + 4
+        self._at = at - 4
+        return rests
 
 
 def pack_data(pack: Callable[[Any], bytes], data: Any) -> bytes:
@@ -424,6 +439,18 @@ def read_bare_envelope(body: bytes, flags: int) -> Optional[Envelope]:
     if not type(source) is type(destination) is str:
         return None
     return Envelope(source, destination, "", None, None, {}, data, None, flags & POSSIBLE_DUPLICATE != 0)
+
+
+def read_bare_envelopes(head: bytes, items: list[bytes], flags: int) -> Optional[list[Envelope]]:
+    """The same for the bodies `head + item`. None unless `head` is all but the data, and each item is one value."""
+    if (model := read_bare_envelope(head + NIL, flags)) is None or model.data is not None:
+        return None
+    source, destination, duplicate, unpackb = model.source, model.destination, model.duplicate, msgpack.unpackb
+    try:
+        return [Envelope(source, destination, "", None, None, {},
+                         unpackb(item, strict_map_key=False, max_array_len=1024), None, duplicate) for item in items]
+    except (ValueError, TypeError, msgpack.UnpackException):
+        return None
 
 
 def _readable_fields(body: bytes) -> Dict[str, Any]:

@@ -26,10 +26,10 @@ import msgpack
 from .batches import SendBatch
 from .calls import ANSWER_WAITS, Calls
 from .connection import FOREVER, Cancelled, Connected, Connection, Failed, GiveUp, HangUp, Note, Problem
-from .messages import (ACK, ASKED, BACKLOG, CALL_KEY, CANCEL, DETACH, ENVELOPE, FLOW, GOODBYE, HELLO, HOLD, MAX_FRAME, NIL,
-                       PING, PONG, PROGRESS, RECALL, RENEW, RESUME, RETURN, SETTLED, SETTLES, TOPIC, WORK, Envelope,
-                       FrameReader, JetwayError, Reply, UnreadableData, cancellation_of, frame, pack_data,
-                       read_bare_envelope, read_envelope, unpack)
+from .messages import (ACK, ASKED, BACKLOG, CALL_KEY, CANCEL, DATA_KEY, DETACH, ENVELOPE, FLOW, GOODBYE, HELLO, HOLD,
+                       MAX_FRAME, NIL, PING, PONG, PROGRESS, RECALL, RENEW, RESUME, RETURN, SETTLED, SETTLES, TOPIC,
+                       WORK, Envelope, FrameReader, JetwayError, Reply, UnreadableData, cancellation_of, frame,
+                       pack_data, read_bare_envelope, read_bare_envelopes, read_envelope, unpack)
 from .outcome_wait import OutcomeWait
 from .records import ANSWER, GATHER, OF_TOPICS, REQUEST, SEND, SETTLE, Call, Job, Service, as_message
 from .restart import REDIAL_PAUSE, RESTART_WAITS, envelope_in
@@ -341,7 +341,7 @@ class Protocol(Connection):
         """Its handler runs already. finish() must follow as usual."""
         return self._services.adopt(service, envelope, began)
 
-    def followers_of(self, job: Job, count_max: int) -> List[Job]:
+    def followers_of(self, job: Job, count_max: int) -> List[Envelope]:
         """See `jetway.runs`."""
         return self._services.followers_of(job, count_max)
 
@@ -372,9 +372,10 @@ class Protocol(Connection):
         if not self._streaming:
             return
         try:
-            for kind, flags, _, body in self._reader.read(data):
+            for kind, flags, hops, body in self._reader.read(data):
                 if kind == ENVELOPE and self.address:
-                    self._envelope(body, flags, now)
+                    if (service := self._envelope(body, flags, now)) is not None and type(body) is bytes:
+                        self._alike_envelopes(service, body, flags, hops, now)
                 elif kind == TOPIC and self.address:
                     self.topics.received(body)
                 elif kind == FLOW and self.address:
@@ -674,7 +675,8 @@ class Protocol(Connection):
 
     # Envelopes from the router.
 
-    def _envelope(self, body: bytes, flags: int, now: float) -> None:
+    def _envelope(self, body: bytes, flags: int, now: float) -> Optional[Service]:
+        """Returns the service that has got it, if it is the usual one-way message."""
         place = self.flows.arrive(now) if flags & SETTLES else None
         if body[0] == THREE_KEYS and (bare := read_bare_envelope(body, flags)) and bare.destination != self.address:
             return self._services.deliver(bare, len(body), now, place, True)
@@ -686,12 +688,25 @@ class Protocol(Connection):
             if envelope.destination != self.address:
                 self._services.discard(envelope, self._services.service_of(envelope.destination), now, refusal,
                                        place=place)
-                return
+                return None
             envelope.error = refusal
         if envelope.destination != self.address:
             self._services.deliver(envelope, len(body), now, place)
         elif not self._calls.take_answer(envelope):
             self._unexpected(envelope, now)
+        return None
+
+    def _alike_envelopes(self, service: Service, body: bytes, flags: int, hops: int, now: float) -> None:
+        """The next messages that differ from this one only in their data share one job while they wait."""
+        head = body[:body.find(DATA_KEY) + len(DATA_KEY)]
+        if not (items := self._reader.read_alike(bytes((ENVELOPE, flags, hops, 0)) + head)):
+            return
+        if envelopes := read_bare_envelopes(head, items, flags):
+            place = self.flows.arrive(now, len(items)) if flags & SETTLES else None
+            self._services.deliver_alike(service, envelopes, [len(head) + len(item) for item in items], now, place)
+        else:
+            for item in items:
+                self._envelope(head + item, flags, now)
 
     def _unexpected(self, envelope: Envelope, now: float) -> None:
         """Something came to the connection's own address, and no call waits for it."""

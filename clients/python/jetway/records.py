@@ -76,7 +76,7 @@ class Service:
 class Job:
     """An event: call the service's handler with this envelope, and tell Protocol.finish() what came of it."""
 
-    __slots__ = ("service", "envelope", "size", "arrived", "since", "noted", "place", "is_bare")
+    __slots__ = ("service", "envelope", "size", "arrived", "since", "noted", "place", "is_bare", "later", "sizes")
 
     def __init__(self, service: Service, envelope: Envelope, size: int, since: float, place: Any = None,
                  is_bare: bool = False) -> None:
@@ -88,6 +88,19 @@ class Job:
         self.noted = False
         self.place = place              # a `jetway.flows.Place`, if the router wants to hear what becomes of it
         self.is_bare = is_bare          # it has no answer, deadline, stream or trace context
+        self.later: Any = ()            # while it waits: the envelopes of the next bare messages, which have no job yet
+        self.sizes: Any = ()            # of these
+
+    def first(self) -> Job:
+        """A job for its own message, without the later ones."""
+        return Job(self.service, self.envelope, self.size, self.arrived, self.place, self.is_bare)
+
+    def skip(self, count: int) -> None:
+        """Becomes the job of a later message."""
+        self.envelope, self.size = self.later[count - 1], self.sizes[count - 1]
+        del self.later[:count], self.sizes[:count]
+        if self.place is not None:
+            self.place = self.place.after(count)
 
 
 def as_message(call: Call) -> Call:

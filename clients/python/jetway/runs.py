@@ -19,6 +19,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Generator
 from typing import Any
 
 from . import forks
+from .messages import Envelope
 from .records import Job
 
 RUN_TIME = 0.002  # seconds, after which other names and the connection get their turn
@@ -32,7 +33,7 @@ _weak_references_to = weakref.getweakrefcount
 class Run:
     """Any thread may end it while another one works."""
 
-    def __init__(self, first: Job, followers: list[Job]) -> None:
+    def __init__(self, first: Job, followers: list[Envelope]) -> None:
         self.job = first  # the last one of which the core knows that it has begun
         self._count = len(followers)
         self._followers = deque(followers)  # each job is popped once, also without Python's global lock
@@ -57,7 +58,7 @@ class Run:
             if clock() >= until or forks.generation() != generation:
                 return result
             try:
-                envelope = followers.popleft().envelope
+                envelope = followers.popleft()
             except IndexError:
                 return result
 
@@ -82,7 +83,7 @@ class Run:
                     return result
                 if not followers or clock() >= task.until or must_end() or forks.generation() != generation:
                     return result
-                envelope = followers.popleft().envelope
+                envelope = followers.popleft()
 
 
 class SharedTask:

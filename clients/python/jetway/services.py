@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from itertools import islice, takewhile
-from operator import attrgetter
 from typing import Any
 
 from . import trace
@@ -122,27 +120,40 @@ class Services:
     # Jobs.
 
     def deliver(self, envelope: Envelope, size: int, now: float, place: Place | None = None,
-                is_bare: bool = False) -> None:
-        """Brings an envelope to the handler of its name. See Job for `is_bare`."""
+                is_bare: bool = False) -> Service | None:
+        """Brings an envelope to the handler of its name, and returns the service if it has. See Job for `is_bare`."""
         is_bare = is_bare or (envelope.id is None and not envelope.reply_to and trace_of(envelope) is None and
                               cancellation_of(envelope).deadline is None and not hasattr(envelope, "_ticket"))
         if place is not None:
             if place.flow.is_recalled:
-                return self._on_given_back(place, 1)
+                self._on_given_back(place, 1)
+                return None
             place.flow.marks |= MESSAGES if is_bare or is_one_way(envelope) else HAIRPINS
         if envelope.error is not None and envelope.in_reply_to is None and envelope.source.startswith("router@"):
             self._connection.events.append(Problem(envelope.error))  # it is about an answer, and not for a handler
-            return
+            return None
         service = self.by_name.get(envelope.destination) or self.service_of(envelope.destination)
         if service is None or self._connection.out_of_time:
             self.discard(envelope, service, now, JetwayError("no-instance", "the service has just ended"), place=place)
-        else:
-            if not self._watching:
-                self._start_watching(now)
-            service.waiting.append(Job(service, envelope, size, now, place, is_bare))
-            self.inbox += size
-            if len(service.running) < service.concurrency:
-                self._start(service, now)
+            return None
+        self._enqueue(Job(service, envelope, size, now, place, is_bare), size, now)
+        return service
+
+    def deliver_alike(self, service: Service, envelopes: list[Envelope], sizes: list[int], now: float,
+                      first: Place | None) -> None:
+        """The same for bare messages that follow one which deliver() has brought to this service."""
+        job = Job(service, envelopes[0], sizes[0], now, first, True)
+        job.later, job.sizes = envelopes[1:], sizes[1:]
+        self._enqueue(job, sum(sizes), now)
+
+    def _enqueue(self, job: Job, size: int, now: float) -> None:
+        if not self._watching:
+            self._start_watching(now)
+        service = job.service
+        service.waiting.append(job)
+        self.inbox += size
+        if len(service.running) < service.concurrency:
+            self._start(service, now)
 
     def start_all(self, now: float) -> None:
         for service in self.by_name.values():
@@ -172,35 +183,34 @@ class Services:
             else:
                 self._connection.events.append(job)
 
-    def followers_of(self, job: Job, count_max: int) -> list[Job]:
-        """The waiting jobs that may follow this running one without any step of the core."""
+    def followers_of(self, job: Job, count_max: int) -> list[Envelope]:
+        """The waiting messages that may follow this running job without any step of the core."""
         service = job.service
         if (not job.is_bare or service.concurrency > 1 or service.waiting.aside or self._held or
                 self._calls.answer_bytes > MOST_ANSWERS or job not in service.running):
             return []
-        count = max(0, min(count_max, self._connection.flows.room))
-        return list(takewhile(attrgetter("is_bare"), islice(service.waiting, count)))
+        return service.waiting.bare_envelopes(min(count_max, self._connection.flows.room))
 
     def advance(self, job: Job, count: int, now: float) -> Job:
         """So many followers have begun, each after a success of the one before. Returns the last, which runs."""
         service, flows = job.service, self._connection.flows
         self.inbox -= service.waiting.size
-        *finished, last = service.waiting.pop_many(count)
-        self.inbox += service.waiting.size
         self.handled += count
         service.timed += count
         service.queue_time += job.since - job.arrived
-        if finished:  # they have begun at even intervals, for all that is known
-            service.queue_time += len(finished) * (job.since + now - finished[0].arrived - finished[-1].arrived) / 2
+        if job.place is not None:
+            self._end_in_flow(job.place, now)
+        for place, arrived, finished in service.waiting.drop(count - 1):
+            service.queue_time += finished * ((job.since + now) / 2 - arrived)  # for all that is known
+            if place is not None:
+                self._expect_news(now)
+                flows.pass_through(place, finished)
+        last = service.waiting.pop(None)
+        assert last is not None
+        self.inbox += service.waiting.size
         service.handler_time += now - job.since
         del service.running[job]
         service.running[last], last.since = None, now
-        if job.place is not None:
-            self._end_in_flow(job.place, now)
-        if places := [one.place for one in finished if one.place is not None]:
-            flows.pass_through(places[:-1])
-            flows.begin(places[-1], False)
-            self._end_in_flow(places[-1], now)
         if last.place is not None:
             flows.begin(last.place, False)
         return last
@@ -211,12 +221,14 @@ class Services:
             self._held = []
 
     def _end_in_flow(self, place: Place, now: float, kind: int = 0, error: dict[str, Any] | None = None) -> None:
+        self._expect_news(now)
+        self._connection.flows.finish(place, kind, error)
+
+    def _expect_news(self, now: float) -> None:
         flows = self._connection.flows
-        had_news = flows.has_news
-        flows.finish(place, kind, error)
         if now >= flows.reported_at + REPORT_INTERVAL:
             flows.is_due = flows.is_connected
-        elif not had_news:
+        elif not flows.has_news:
             self._connection.at(flows.reported_at + REPORT_INTERVAL, self._report_news, None)
 
     def _report_news(self, _: None, now: float) -> None:
@@ -373,7 +385,7 @@ class Services:
         self.start_all(now)  # a caller may have stalled
         self.is_deep = self.is_deep or bool(self.inbox and self._calls.count)
         services = [{"name": one.name, "count": len(one.waiting) + len(one.running), "bytes": one.waiting.size,
-                     "oldestMs": max(0, int(1e3 * (now - next(iter(one.waiting)).arrived))) if one.waiting else 0}
+                     "oldestMs": max(0, int(1e3 * (now - one.waiting.first.arrived))) if one.waiting else 0}
                     for one in self.by_name.values() if one.waiting or one.running]
         times = []
         for one in self.by_name.values():
@@ -404,7 +416,7 @@ class Services:
         """Notes what waits for a handler for long."""
         self._watching = False
         for service in self.by_name.values():
-            if service.waiting and (waited := now - next(iter(service.waiting)).since) >= LONG_WAIT:
+            if service.waiting and (waited := now - service.waiting.first.since) >= LONG_WAIT:
                 self._connection.note("warning", f"busy {service.name}",
                                       f"{service.name}: an envelope has waited {waited:.0f} s for its handler, "
                                       f"and {len(service.waiting)} wait in all. More `concurrency` may help")
