@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 
-from .messages import AFTER_LENGTH, DATA_KEY, ENVELOPE, HEADER, JetwayError, not_run
+from .messages import AFTER_LENGTH, ENVELOPE, HEADER, JetwayError, head_of, not_run
 from .values import new_packer, unsendable
 
 BYTES_MAX = 1 << 20  # a HOLD can't stop a batch that is being written
@@ -38,8 +38,7 @@ def pack_batch(destination: str, items: Iterable[Any], headers: dict[str, str],
     fields: dict[str, Any] = {"destination": destination, **(durable or {})}
     if headers:
         fields["headers"] = dict(headers)
-    head = pack(fields)
-    head = bytes((head[0] + 1,)) + head[1:] + DATA_KEY
+    head = head_of(pack, fields)
     packed: list[bytes] = []
     room, overhead = BYTES_MAX, HEADER.size + len(head)
     for value in items:

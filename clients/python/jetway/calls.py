@@ -10,8 +10,8 @@ from . import trace
 from .batches import SendBatch
 from .connection import FOREVER, Connection, Failed, Problem
 from .holds import Hold
-from .messages import (AFTER_LENGTH, ANSWERS_KEY, DATA_KEY, DURABLE_KEY, ENVELOPE, HEADER, NIL, SETTLES, Envelope,
-                       JetwayError, as_sent, from_send, not_run)
+from .messages import (AFTER_LENGTH, ANSWERS_KEY, DURABLE_KEY, ENVELOPE, HEADER, NIL, SETTLES, Envelope, JetwayError,
+                       as_sent, from_send, head_of, not_run)
 from .records import ANSWER, GATHER, REQUEST, SEND, SERVE, SETTLE, Call, Origin, Service
 from .roll import Roll
 
@@ -36,6 +36,7 @@ class Calls:
         self._rolls: dict[int, Roll] = {}  # of those that go to many
         self.count = 0                  # open calls of the program
         self.answer_bytes = 0           # of answers that wait to be written
+        self._will_time_answers = False
         self.on_serve_ended: Callable[[Call], None] = lambda _: None  # before the router had the name
         self._storing = connection.unsettled.storing.calls
         connection.unsettled.storing.end = self.end
@@ -92,9 +93,6 @@ class Calls:
         self.unqueue(call)
         self.end(call)
 
-    def flags_of(self, call: Call) -> int:
-        return SETTLES if call.mark else 0
-
     def write_ready(self, parts: list[bytes], now: float) -> None:
         size = 0
         while self.ready and size < BATCH:
@@ -137,42 +135,43 @@ class Calls:
         self.writing.append(call)
 
     def _write(self, call: Call, parts: list[bytes], now: float) -> int:
-        fields = call.fields
+        connection, fields, kind, data = self._connection, call.fields, call.kind, call.data
         if not fields:  # see wait_for_router()
             self.end(call)
             return 0
-        if DURABLE_KEY in fields and not self._connection.has_outbox:
-            why = "durable messages need a router of 0.7.0"
-            if call.kind is SEND:
-                self.fail(call, "unsupported", why)
-            else:
-                self.answer_bytes -= len(call.data) + ANSWER_OVERHEAD
-                self.give_up(call, why)
-            return 0
-        if DURABLE_KEY in fields and call.kind is SEND:
-            self._connection.unsettled.storing.add(call)
+        if DURABLE_KEY in fields:
+            if not connection.has_outbox:
+                why = "durable messages need a router of 0.7.0"
+                if kind is SEND:
+                    self.fail(call, "unsupported", why)
+                else:
+                    self.answer_bytes -= len(data) + ANSWER_OVERHEAD
+                    self.give_up(call, why)
+                return 0
+            if kind is SEND:
+                connection.unsettled.storing.add(call)
         if call.batch is not None:
             return self._write_batch(call, call.batch, parts, now)
-        if call.kind is ANSWER:
-            self.answer_bytes -= len(call.data) + ANSWER_OVERHEAD
+        asks = kind is REQUEST or kind is GATHER
+        if kind is ANSWER:
+            self.answer_bytes -= len(data) + ANSWER_OVERHEAD
             service = call.waiter
             if service is not None and service.attached:
-                fields["source"] = self._connection.address_of(service)
+                fields["source"] = connection.address_of(service)
             else:  # the router puts in this connection's address
                 fields.pop("source", None)
-        elif call.kind is not SEND and call.deadline != FOREVER:
-            fields["timeoutMs"] = max(1, int((call.deadline - now) * 1000))
-        head = self._connection.pack(fields)
-        length = AFTER_LENGTH + len(head) + len(DATA_KEY) + len(call.data)
-        if length > self._connection.max_frame:
+        elif asks and call.deadline != FOREVER:
+            left = int((call.deadline - now) * 1000)
+            fields["timeoutMs"] = left if left > 0 else 1
+        head = head_of(connection.pack, fields)
+        length = AFTER_LENGTH + len(head) + len(data)
+        if length > connection.max_frame:
             self._too_large(call, length, now)
             return 0
-        parts += (HEADER.pack(length, ENVELOPE, self.flags_of(call), 0, 0), bytes((head[0] + 1,)), head[1:], DATA_KEY,
-                  call.data)
-        asks = call.kind is REQUEST or call.kind is GATHER
+        parts += (HEADER.pack(length, ENVELOPE, SETTLES if call.mark else 0, 0, 0), head, data)
         if asks:
             self.asked[call.number] = call
-        self._connection.session.keep((call.number if asks else call, b"" if asks else call.data, length))
+        connection.session.keep((call.number, b"", length) if asks else (call, data, length))
         self.writing.append(call)
         return length
 
@@ -393,9 +392,18 @@ class Calls:
 
     def _enqueue_answer(self, call: Call, queue: OrderedDict[int, Call]) -> None:
         self.answer_bytes += len(call.data) + ANSWER_OVERHEAD
-        self._connection.at(call.deadline, self.expired, call)
+        if not self._will_time_answers:
+            self._will_time_answers = True
+            self._connection.at(call.deadline, self._time_answers, call.number)
         queue[call.number] = call
         call.queue = queue
+
+    def _time_answers(self, first: int, now: float) -> None:
+        """Most answers are written at once. So only those get a timer that still wait at the first one's deadline."""
+        self._will_time_answers = False
+        for call in (*self.unwritten(), *self.writing):
+            if call.kind is ANSWER and call.number >= first:
+                self._connection.at(call.deadline, self.expired, call)
 
     # A restart of the router.
 

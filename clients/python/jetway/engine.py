@@ -442,12 +442,13 @@ class Engine:
         if (service.waiting.count and function.on_loop and not function.interrupt and service.concurrency == 1 and
                 SharedTask.is_possible(self.loop)):
             shared = SharedTask(self._tasks[job])
+            shared.must_end()  # counts the references before any handler has run
         while True:
             envelope = job.envelope
             result, problem, timer, run = None, None, None, None
             trace.enter(trace_of(envelope))
             try:
-                if hasattr(envelope, "_ticket"):
+                if getattr(envelope, "_ticket", ""):
                     shared = None
                     await self._answer_stream(self, job, lambda asked: self._run(function, asked),
                                               lambda error: self._error_of(job, error), lambda: self._interrupt(job))
@@ -458,12 +459,14 @@ class Engine:
                         raise JetwayError("cancelled", "it has not started")
                     if cancellation.deadline is not None:
                         timer = self.loop.call_later(cancellation.deadline - time.monotonic(), self._interrupt, job)
-                elif shared is not None or (service.waiting.count and running is None and not function.on_loop):
+                elif job.is_bare and service.waiting.count and (shared or (running is None and not function.on_loop)):
                     run = self._begin_run(job)
                 try:
-                    result = await (self._run(function, envelope, running) if run is None else
-                                    run.on_loop(envelope, shared) if shared is not None else
-                                    self._run(function._replace(function=run.in_thread), envelope))
+                    if shared is not None:
+                        result = await shared.handle(function.function, envelope, run.followers if run else ())
+                    else:
+                        result = await (self._run(function, envelope, running) if run is None else
+                                        self._run(function._replace(function=run.in_thread), envelope))
                 finally:
                     if self._runs:
                         self.take_back()
@@ -511,7 +514,8 @@ class Engine:
         if goes_on and trace.current.get() is None:
             self._write(is_urgent=True)  # an answer doesn't wait for the next handler
             following = core.events[0] if len(core.events) == 1 else None
-            if type(following) is Job and following.service is job.service and not hasattr(following.envelope, "_ticket"):
+            if (type(following) is Job and following.service is job.service and
+                    not getattr(following.envelope, "_ticket", "")):
                 core.events.clear()
                 self._tasks[following] = task
                 return following

@@ -97,8 +97,9 @@ def generation() -> int:
 class ChildExits:
     """A child that is forked inside this `with` block exits at its end. The client's own code is for the parent."""
 
-    def __enter__(self) -> None:
+    def __enter__(self) -> int:
         self._generation = _generation
+        return _generation
 
     def __exit__(self, kind: object, error: BaseException | None, trace: TracebackType | None) -> None:
         if self._generation == _generation or isinstance(error, (GeneratorExit, asyncio.CancelledError)):

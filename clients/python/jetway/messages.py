@@ -352,6 +352,11 @@ def pack_data(pack: Callable[[Any], bytes], data: Any) -> bytes:
         raise unsendable(error) from None
 
 
+def head_of(pack: Callable[[Any], bytes], fields: Dict[str, Any]) -> bytes:
+    """The body of an envelope with these fields, up to its packed data."""
+    return pack({**fields, "data": None})[:-1]
+
+
 def _unpacker_of(body: bytes) -> msgpack.Unpacker:
     unpacker = msgpack.Unpacker(max_buffer_size=len(body))
     unpacker.feed(body)
@@ -396,27 +401,27 @@ def error_in(fields: Any, source: str) -> JetwayError:
 
 
 def _envelope(fields: Any, flags: int, now: float = 0.0) -> Envelope:
-    if not isinstance(fields, dict):
+    if type(fields) is not dict:
         raise ValueError("an envelope must be a map")
-    get: Any = fields.get
-    source, destination, reply_to = get("source"), get("destination"), get("replyTo", "")
+    source: Any = fields.get("source")
+    destination: Any = fields.get("destination")
+    reply_to, in_reply_to = fields.get("replyTo", ""), fields.get("inReplyTo")
     if not type(source) is type(destination) is type(reply_to) is str:
         source, destination, reply_to = _text(source), _text(destination), _text(reply_to)
-    headers, error = get("headers"), get("error")
+    headers, error = fields.get("headers"), fields.get("error")
     context: Any
-    context = envelope = Envelope(source, destination, reply_to, get("id"), get("inReplyTo"),
-                                  headers if isinstance(headers, dict) else {}, get("data"),
+    context = envelope = Envelope(source, destination, reply_to, fields.get("id"), in_reply_to,
+                                  headers if type(headers) is dict else {}, fields.get("data"),
                                   None if error is None else _error(error, source), flags & POSSIBLE_DUPLICATE != 0)
     context._trace = trace.in_headers(headers) if headers else None
-    if envelope.in_reply_to is None:
-        timeout, ticket = get("timeoutMs"), get("stream")
+    if in_reply_to is None:
+        timeout, ticket = fields.get("timeoutMs"), fields.get("stream")
         context._cancelled = Cancellation(now + timeout / 1000 if type(timeout) is int else None)
-        if type(ticket) is str and ticket.startswith("client-call-"):
-            context._ticket = ticket
-        if type(attempt := get("attempt", 1)) is int and attempt > 1:
+        context._ticket = ticket if type(ticket) is str and ticket.startswith("client-call-") else ""
+        if "attempt" in fields and type(attempt := fields["attempt"]) is int and attempt > 1:
             context._attempt = attempt
-        if CALL_KEY in fields and fields[CALL_KEY] is not None:
-            context._call = fields[CALL_KEY]
+        if (key := fields.get(CALL_KEY)) is not None:
+            context._call = key
     return envelope
 
 

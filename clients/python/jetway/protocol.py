@@ -164,7 +164,7 @@ class Protocol(Connection):
         if self._plain is None or self._plain[0].destination != destination:
             call = as_message(Call(SEND, next(self.numbers), destination, {"destination": destination}, b"", FOREVER))
             fields = self.pack({"destination": destination, "data": None})[:-len(NIL)]
-            self._plain = call, bytes((ENVELOPE, calls.flags_of(call), 0, 0)) + fields
+            self._plain = call, bytes((ENVELOPE, SETTLES, 0, 0)) + fields
         head, body = self._plain[1], pack_data(self.pack, data)
         length = len(head) + len(body)
         return (length.to_bytes(4, "big") + head, body) if length <= self.max_frame else None
@@ -185,7 +185,7 @@ class Protocol(Connection):
             return self.wait_for_router(deadline, waiter)
         fields = batch.fields
         call = as_message(Call(SEND, next(self.numbers), fields["destination"], fields, b"", deadline, waiter))
-        call.data, call.batch, call.count = batch.frames(self._calls.flags_of(call)), batch, len(batch.items)
+        call.data, call.batch, call.count = batch.frames(SETTLES), batch, len(batch.items)
         return self._send(call)
 
     def flush_handled(self, deadline: float, waiter: Any = None) -> Call:
@@ -330,8 +330,9 @@ class Protocol(Connection):
     def is_plain_job(self, envelope: Envelope, service: Service, now: float) -> bool:
         """Whether received() would do nothing with this envelope but start the handler."""
         deadline = cancellation_of(envelope).deadline
-        return (envelope.destination != self.address and envelope.error is None and not hasattr(envelope, "_ticket")
-                and (deadline is None or deadline > now) and self._services.service_of(envelope.destination) is service)
+        return (envelope.destination != self.address and envelope.error is None and
+                not getattr(envelope, "_ticket", "") and (deadline is None or deadline > now) and
+                self._services.service_of(envelope.destination) is service)
 
     def adopt_call(self, call: Call) -> None:
         """As if take() had returned this call. The session has it already."""

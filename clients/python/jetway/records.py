@@ -119,7 +119,7 @@ def is_one_way(envelope: Envelope) -> bool:
 
 
 def origin_of(envelope: Envelope, service: Service, arrived: float) -> Origin:
-    deadline = None if hasattr(envelope, "_ticket") else cancellation_of(envelope).deadline
+    deadline = None if getattr(envelope, "_ticket", "") else cancellation_of(envelope).deadline
     return service.name, arrived, deadline, envelope.source, envelope.reply_to, envelope.id
 
 

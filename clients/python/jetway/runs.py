@@ -36,20 +36,20 @@ class Run:
     def __init__(self, first: Job, followers: list[Envelope]) -> None:
         self.job = first  # the last one of which the core knows that it has begun
         self._count = len(followers)
-        self._followers = deque(followers)  # each job is popped once, also without Python's global lock
+        self.followers = deque(followers)  # each job is popped once, also without Python's global lock
 
     def end(self) -> int:
         """Returns how many followers have begun. No other one will."""
         count = self._count
         with contextlib.suppress(IndexError):
-            while self._followers:
-                self._followers.pop()
+            while self.followers:
+                self.followers.pop()
                 count -= 1
         return count
 
     def in_thread(self, envelope: Any) -> Any:
         """Returns or raises what has come of the last job."""
-        function, followers, clock = self.job.service.handler.function, self._followers, time.monotonic
+        function, followers, clock = self.job.service.handler.function, self.followers, time.monotonic
         until, generation = clock() + RUN_TIME, forks.generation()
         while True:
             result = function(envelope)
@@ -61,29 +61,6 @@ class Run:
                 envelope = followers.popleft()
             except IndexError:
                 return result
-
-    async def on_loop(self, envelope: Any, task: SharedTask) -> Any:
-        """The same for an `async def`. A handler that waits for something is the last one."""
-        function, followers, clock = self.job.service.handler.function, self._followers, time.monotonic
-        copy_context, must_end, generation = contextvars.copy_context, task.must_end, forks.generation()
-        must_end()
-        with forks.ChildExits():
-            while True:
-                context, work = copy_context(), function(envelope)
-                if type(work) is not types.CoroutineType:
-                    work = _awaiting(work)
-                try:
-                    awaited = context.run(work.send, None)
-                except StopIteration as stop:
-                    result = stop.value
-                else:
-                    task.until = 0.0
-                    return await _resume(context, work, awaited)
-                if result is not None and isinstance(result, GENERATORS):
-                    return result
-                if not followers or clock() >= task.until or must_end() or forks.generation() != generation:
-                    return result
-                envelope = followers.popleft()
 
 
 class SharedTask:
@@ -102,6 +79,26 @@ class SharedTask:
     @staticmethod
     def is_possible(loop: asyncio.AbstractEventLoop) -> bool:
         return hasattr(sys, "getrefcount") and hasattr(loop, "_ready") and loop.get_task_factory() is None
+
+    async def handle(self, function: Callable[[Any], Any], envelope: Envelope, followers: Any) -> Any:
+        """The same as Run.in_thread() for an `async def`. A handler that waits for something is the last one."""
+        with forks.ChildExits() as generation:
+            while True:
+                context, work = contextvars.copy_context(), function(envelope)
+                if type(work) is not types.CoroutineType:
+                    work = _awaiting(work)
+                try:
+                    awaited = context.run(work.send, None)
+                except StopIteration as stop:
+                    result = stop.value
+                else:
+                    self.until = 0.0
+                    return await _resume(context, work, awaited)
+                if not followers or (result is not None and isinstance(result, GENERATORS)):
+                    return result
+                if time.monotonic() >= self.until or self.must_end() or forks.generation() != generation:
+                    return result
+                envelope = followers.popleft()
 
     def must_end(self) -> bool:
         """Whether anything waits for its turn, or has got hold of the task or changed it since the first call."""

@@ -123,7 +123,7 @@ class Services:
                 is_bare: bool = False) -> Service | None:
         """Brings an envelope to the handler of its name, and returns the service if it has. See Job for `is_bare`."""
         is_bare = is_bare or (envelope.id is None and not envelope.reply_to and trace_of(envelope) is None and
-                              cancellation_of(envelope).deadline is None and not hasattr(envelope, "_ticket"))
+                              cancellation_of(envelope).deadline is None and not getattr(envelope, "_ticket", ""))
         if place is not None:
             if place.flow.is_recalled:
                 self._on_given_back(place, 1)
@@ -261,7 +261,8 @@ class Services:
         service.handler_time += now - job.since
         if error is not None and is_one_way(job.envelope):
             self._connection.discards.add(service.name, "", "failed", "", False)
-        has_no_stream = error is not None and hasattr(job.envelope, "_ticket") and not hasattr(job.envelope, "_parts")
+        has_no_stream = (error is not None and getattr(job.envelope, "_ticket", "") and
+                         not hasattr(job.envelope, "_parts"))
         self._answer(job.envelope, service, now, data, error, job.arrived, None if has_no_stream else BEGUN,
                      job.place)
         self._start(service, now)
@@ -322,7 +323,7 @@ class Services:
                 place: Place | None = None) -> None:
         """Every envelope that no handler will finish ends here. With `marks`, a handler has begun it."""
         name = service.name if service else envelope.destination.partition("@")[0]
-        if not hasattr(envelope, "_ticket"):  # a stream tells its caller, and is counted
+        if not getattr(envelope, "_ticket", ""):  # a stream tells its caller, and is counted
             self._connection.discards.add(name, envelope.source, "link-lost" if marks else why.code, why.message,
                                           is_one_way(envelope) and not envelope.error and place is None)
         if place is not None and service is not None and not marks and why.code == "no-instance":
