@@ -30,8 +30,8 @@ class Backlog(Generic[Job]):
     """The jobs that wait for one handler: first in, first out.
 
     But a job whose answer would have no room is set aside, with all later ones of its source. So each sender keeps
-    its order, and a slow receiver of answers delays no others. A job may stand for several messages, and `count`
-    counts those.
+    its order, and a slow receiver of answers delays no others. A job may stand for several messages, each of which
+    is in `count`.
     """
 
     __slots__ = ("_queue", "aside", "count", "size")

@@ -23,6 +23,7 @@ from . import forks, greenlets, maps, pubsub, streams, subscriber, trace
 from .batches import pack_batch
 from .defaults import CAPABILITIES, WEIGHT
 from .engine import Engine, released
+from .lease import Lease
 from .lending import Lending
 from .map_rule import LOSSES_MAX, MapRule
 from .messages import not_run
@@ -159,6 +160,13 @@ class Client:
         """
         seconds = self._client.timeout if timeout is None else timeout
         headers = trace.outgoing(headers)
+        is_plain = id is None and expires is None and not (reply_to or headers or durable) and type(destination) is str
+        lease = self._lease_for(seconds) if is_plain else None
+        if lease is not None and (is_whole := lease.send(destination, data, seconds)) is not None:
+            if not is_whole:
+                self._on_thread(lambda: None)
+                lease.waiter.wait()
+            return
 
         def begin(engine: Engine, waiter: Any) -> Call:
             now = time.monotonic()
@@ -314,11 +322,15 @@ class Client:
             return self._call(begin)
         return self._call_directly(REQUEST, {"destination": destination}, data, headers, seconds, begin)
 
+    def _lease_for(self, seconds: float) -> Optional[Lease]:
+        if self._lending is None or not (_mark[0] and 0 < seconds < 1e6) or threading.current_thread() is self._thread:
+            return None
+        return self._lending.for_callers
+
     def _call_directly(self, kind: str, fields: Dict[str, Any], data: Any, headers: Optional[Dict[str, str]],
                        seconds: float, begin: Callable[[Engine, Any], Call]) -> Any:
         """Makes a call on this thread if the socket is lent, and else as _call() does."""
-        lease = self._lending.for_callers if self._lending is not None and _mark[0] else None
-        if lease is None or not 0 < seconds < 1e6 or threading.current_thread() is self._thread:
+        if (lease := self._lease_for(seconds)) is None:
             return self._call(begin)
         if headers:
             fields["headers"] = checked_headers(headers)
@@ -412,7 +424,7 @@ class Client:
 
     def _begin_living(self) -> Engine:
         engine = self._client.engine()
-        self._lending = engine.lending = Lending(engine)
+        self._lending = engine.lending = Lending(engine, _Waiter)
         return engine
 
 

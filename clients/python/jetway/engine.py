@@ -24,7 +24,7 @@ from .channel import Channel
 from .defaults import own_values
 from .find_router import Address, in_tests, local_router, tls_of_environment, why_no_router
 from .lending import CHECK_INTERVAL, Lending
-from .messages import LONG_SIZE, cancellation_of, error_fields, explain, trace_of
+from .messages import LONG_SIZE, cancellation_of, error_fields, explain, pack_data, trace_of
 from .protocol import (Call, Cancelled, Connected, Envelope, Failed, GiveUp, HangUp, JetwayError, Job, Note, Problem,
                        Protocol)
 from .records import OF_TOPICS, Service, is_one_way
@@ -88,6 +88,8 @@ class Engine:
         self._pause: asyncio.Future[float] = self.loop.create_future()  # seconds until the next attempt to connect
         self._corked = False            # something was written in this turn of the loop: the rest goes together
         self._writes = 0
+        self._envelopes_left = self._bytes_left = 0  # until a PING is due, for the core's series
+        self._published = self.core.topics.outbox.batch.messages  # they wait for the next turn
         self._timer: Optional[asyncio.TimerHandle] = None
         self._timer_due = self._beat_due = 0.0  # not all of uvloop's timers have when()
         self._has_finished_job = False  # since the last proceed()
@@ -206,25 +208,34 @@ class Engine:
         stream, core = self._stream, self.core
         if stream is None or stream.stalled or self._corked or self.is_inherited or core.events:
             return False
-        parts = core.plain_message(destination, data)
-        if parts is None:
+        series = core.series
+        if series is None or series.destination != destination or self._published:
+            if (series := core.begin_series(destination)) is None:
+                return False
+            self._envelopes_left, self._bytes_left = core.session.room
+        transport, body = stream.transport, pack_data(core.pack, data)
+        length = len(series.head) + len(body)
+        if length > core.max_frame or series is not core.series:  # packing can run code of the program
             return False
-        transport, (head, body) = stream.transport, parts
-        if len(body) > LONG_SIZE:
-            transport.write(head)
+        if length > LONG_SIZE:
+            transport.write(length.to_bytes(4, "big") + series.head)
             transport.write(memoryview(body))
         else:
-            transport.write(head + body)
+            transport.write(length.to_bytes(4, "big") + series.head + body)
         if stream.stalled or transport.is_closing():
-            call = core.keep_plain(body, time.monotonic() + timeout, self.loop.create_future())
+            core.end_series()
+            call = series.own_call(core.next_number(), body, time.monotonic() + timeout, self.loop.create_future())
+            core.adopt_call(call)
+            core.session.keep((call, body, length))
             if transport.is_closing():
                 self.lose(stream, "the router closed it", unsent=True)
             return call
-        core.keep_plain(body)
-        if core.session.is_ping_due:
+        series.items.append(body)
+        self._bytes_left -= length
+        if self._bytes_left <= 0 or len(series.items) >= self._envelopes_left:
             self.proceed()
         self._writes += 1
-        if self._writes % MOST_WRITES == 0 or core.crowded:
+        if self._writes % MOST_WRITES == 0:
             self._corked = True
             self.loop.call_soon(trace.within, None, self._uncork)
         return True

@@ -7,6 +7,7 @@ exception can interrupt the borrower anywhere.
 
 from __future__ import annotations
 
+import operator
 import os
 import select
 import threading
@@ -14,15 +15,15 @@ import time
 from collections.abc import Callable
 from functools import partial
 from itertools import compress
-from operator import methodcaller
 from types import AsyncGeneratorType, GeneratorType
 from typing import Any
 
 from . import forks, trace
-from .messages import (AFTER_LENGTH, CALL_KEY, DATA_KEY, ENVELOPE, HEADER, SETTLES, Envelope, Reply, UnreadableData,
+from .messages import (AFTER_LENGTH, CALL_KEY, ENVELOPE, HEADER, SETTLES, Envelope, Reply, UnreadableData, head_of,
                        pack_data, read_envelope, trace_of)
 from .protocol import Protocol
 from .records import ANSWER, REQUEST, SEND, Call, Service, answer_fields, as_message, origin_of, wants_answer
+from .series import Series
 from .session import Written
 from .values import new_packer
 
@@ -30,7 +31,7 @@ POLL_TIMEOUT_MS = 2  # then a caller gives the socket back, and a handler's thre
 BATCH_TIMEOUT = 0.01  # a lease ends if the envelopes of one read take longer: a PING or CANCEL may wait
 READ_SIZE = 64 << 10
 
-_call = methodcaller("__call__")
+_call = getattr(operator, "call", operator.methodcaller("__call__"))
 
 
 class Exchange:
@@ -48,7 +49,8 @@ class Exchange:
 
 
 class Lease:
-    def __init__(self, core: Protocol, descriptor: int) -> None:
+    def __init__(self, core: Protocol, descriptor: int, waiter: Any) -> None:
+        self.waiter = waiter  # for a message of which send() has written only a part
         self.uses = 0
         self.queue_time = self.handler_time = 0.0  # of the jobs among them
         self._handler_began = 0.0
@@ -62,17 +64,62 @@ class Lease:
         self._borrower = threading.Lock()
         self._exchanges: list[Exchange] = []  # at most one; whoever pops it finishes it
         self._envelopes_left, self._bytes_left = core.session.room  # then the engine must send a PING
-        self._begun: list[tuple[list[int], Written]] = []  # for the session, each with the result of its write
+        self._begun: list[tuple[list[int], Written | Series]] = []  # for the session, with the results of its writes
+        self._series: Series | None = None  # the last of these
+        self._written: list[int] = []  # its results
+        self._deadline = 0.0  # of its last message
 
     def end(self) -> Exchange | None:
-        """For the engine. The borrower doesn't touch the socket afterwards."""
+        """For the engine: gives the session what was written. The borrower doesn't touch the socket afterwards."""
         with self._socket_lock:
             self._permit.clear()
-            return self._claim()
+            exchange = self._claim()
+        session = self._core.session
+        for results, sent in self._begun:
+            if not results:
+                continue
+            if not isinstance(sent, Series):
+                session.keep(sent)
+                continue
+            item = sent.items[len(results) - 1]
+            length = len(sent.head) + len(item)
+            is_cut = results[-1] < 4 + length
+            sent.give_to(session, len(results) - is_cut)
+            if is_cut:
+                call = sent.own_call(self._core.next_number(), item, self._deadline, self.waiter)
+                session.keep((call, item, length))
+                exchange = Exchange(call, length.to_bytes(4, "big") + sent.head + item)
+                exchange.written = results[-1:]
+        return exchange
 
-    def written(self) -> list[Written]:
-        """For the engine, after end(): the envelopes that the session must keep."""
-        return [envelope for result, envelope in self._begun if result]
+    def send(self, destination: str, data: Any, timeout: float) -> bool | None:
+        """Writes a message that has only data. Returns None if nothing was written.
+
+        After False, have the lease ended: the engine then writes the rest, and tells `waiter`.
+        """
+        if self._envelopes_left <= 0 or self._bytes_left <= 0 or not self._borrower.acquire(False):
+            return None
+        series = self._series
+        if series is None or series.destination != destination:
+            series = self._series = Series(destination, self._core.next_number(), self._pack)
+            self._written = []
+            self._begun.append((self._written, series))
+        item, written = pack_data(self._pack, data), self._written
+        length = len(series.head) + len(item)
+        if length > self._core.max_frame or self._poller.poll(0):
+            return None
+        self._deadline = time.monotonic() + timeout
+        self._envelopes_left -= 1
+        self._bytes_left -= length
+        series.items.append(item)
+        self._use_socket(os.write, length.to_bytes(4, "big") + series.head + item, written)
+        if len(written) < len(series.items):
+            return None
+        if written[-1] < 4 + length:
+            return False
+        self.uses += 1
+        self._borrower.release()
+        return True
 
     def call(self, kind: str, fields: dict[str, Any], data: Any, timeout: float, waiter: Any) -> Call | None:
         """Sends, and for a request reads the answer. Returns None if nothing was written.
@@ -126,6 +173,7 @@ class Lease:
         return None
 
     def _keep(self, result: list[int], envelope: Written) -> None:
+        self._series = None
         self._begun.append((result, envelope))
         self._envelopes_left -= 1
         self._bytes_left -= envelope[2]
@@ -155,12 +203,11 @@ class Lease:
 
     def _frame(self, fields: dict[str, Any], packed: bytes, flags: int = 0) -> bytes:
         """Empty if the router wouldn't take it."""
-        head = self._pack(fields)
-        length = AFTER_LENGTH + len(head) + len(DATA_KEY) + len(packed)
+        head = head_of(self._pack, fields)
+        length = AFTER_LENGTH + len(head) + len(packed)
         if length > self._core.max_frame:
             return b""
-        header = HEADER.pack(length, ENVELOPE, flags, 0, 0)
-        return b"".join((header, bytes((head[0] + 1,)), head[1:], DATA_KEY, packed))
+        return b"".join((HEADER.pack(length, ENVELOPE, flags, 0, 0), head, packed))
 
     def _read_answer(self, exchange: Exchange) -> Envelope | None:
         if self._poller.poll(POLL_TIMEOUT_MS):

@@ -6,6 +6,7 @@ import asyncio
 import select
 import threading
 import time
+from collections.abc import Callable
 from typing import Any
 
 from .lease import Lease
@@ -22,9 +23,9 @@ class Lending:
     All methods belong to the thread of the loop. Other threads may read `for_callers`.
     """
 
-    def __init__(self, engine: Any) -> None:
+    def __init__(self, engine: Any, new_waiter: Callable[[], Any]) -> None:
         self.for_callers: Lease | None = None
-        self._engine = engine
+        self._engine, self._new_waiter = engine, new_waiter
         self._lease: Lease | None = None
         self._service: Service | None = None  # whose thread borrows
         self._adopted: dict[Lease, asyncio.Future[tuple[Any, Any]]] = {}  # handlers that outlive their lease
@@ -46,7 +47,7 @@ class Lending:
         if transport.get_extra_info("sslcontext") is not None or not hasattr(select, "poll"):
             return
         self._transport = transport
-        lease = self._lease = Lease(self._engine.core, transport.get_extra_info("socket").fileno())
+        lease = self._lease = Lease(self._engine.core, transport.get_extra_info("socket").fileno(), self._new_waiter())
         self._service = services[0] if services else None
         if self._service is None:
             self.for_callers = lease
@@ -65,8 +66,6 @@ class Lending:
         self._transport.resume_reading()
         self._chances_left = self._backoff = 1 if lease.uses >= USES_MIN else min(2 * self._backoff, BACKOFF_MAX)
         engine, now = self._engine, time.monotonic()
-        for envelope in lease.written():
-            engine.core.session.keep(envelope)
         if self._service is not None:
             engine.core.count_jobs(lease.uses)
             self._service.timed += lease.uses

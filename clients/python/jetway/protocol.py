@@ -19,7 +19,7 @@ import heapq
 import os
 import random
 import sys
-from typing import Any, Callable, Dict, List, Optional, Tuple
+from typing import Any, Callable, Dict, List, Optional
 
 import msgpack
 
@@ -33,6 +33,7 @@ from .messages import (ACK, ASKED, BACKLOG, CALL_KEY, CANCEL, DATA_KEY, DETACH, 
 from .outcome_wait import OutcomeWait
 from .records import ANSWER, GATHER, OF_TOPICS, REQUEST, SEND, SETTLE, Call, Job, Service, as_message
 from .restart import REDIAL_PAUSE, RESTART_WAITS, envelope_in
+from .series import Series
 from .services import Services, checked_headers
 from .topics import Topics
 
@@ -93,7 +94,7 @@ class Protocol(Connection):
         # Handlers may keep an id in 32 bits. A call id needs more to be unique, so CALL_KEY adds this to the number.
         self.key_offset = random.SystemRandom().randrange(1 << 50)
 
-        self._plain: Optional[Tuple[Call, bytes]] = None  # shared by messages to one destination: see plain_message()
+        self.series: Optional[Series] = None  # see begin_series()
         self._reader = FrameReader()
         self._connection = 0            # counts connections
         self._streaming = False         # there is a stream
@@ -150,34 +151,25 @@ class Protocol(Connection):
         call = Call(SEND, next(self.numbers), destination, fields, pack_data(self.pack, data), deadline, waiter)
         return self._send(as_message(call))
 
-    def plain_message(self, destination: str, data: Any) -> Optional[Tuple[bytes, bytes]]:
-        """The two parts of the frame of a message that has only these fields, if nothing must be written before it.
+    def begin_series(self, destination: str) -> Optional[Series]:
+        """Returns None if anything must be written before a message.
 
-        Write it instead of calling send(), and then call keep_plain().
+        While it is `series`, and nothing is published, write such messages instead of calling send(), and add them.
         """
+        self.end_series()
         calls = self._calls
         if (calls.count or calls.ready or calls.held or calls.writing or self.control or self._draining or
                 self._services.inbox or self._services.working > 1 or not self.address or
                 self.restart.is_under_way or self.flows.is_due or type(destination) is not str or
                 (self.topics.is_used and not self.topics.is_idle)):
             return None
-        if self._plain is None or self._plain[0].destination != destination:
-            call = as_message(Call(SEND, next(self.numbers), destination, {"destination": destination}, b"", FOREVER))
-            fields = self.pack({"destination": destination, "data": None})[:-len(NIL)]
-            self._plain = call, bytes((ENVELOPE, SETTLES, 0, 0)) + fields
-        head, body = self._plain[1], pack_data(self.pack, data)
-        length = len(head) + len(body)
-        return (length.to_bytes(4, "big") + head, body) if length <= self.max_frame else None
+        self.series = Series(destination, next(self.numbers), self.pack)
+        return self.series
 
-    def keep_plain(self, body: bytes, deadline: float = FOREVER, waiter: Any = None) -> Call:
-        """With a `waiter`, the operating system doesn't have the whole frame yet, and the call ends like send()."""
-        assert self._plain is not None
-        call, head = self._plain
-        if waiter is not None:
-            call = as_message(Call(SEND, next(self.numbers), call.destination, call.fields, body, deadline, waiter))
-            self._calls.adopt(call)
-        self.session.keep((call, body, len(head) + len(body)))
-        return call
+    def end_series(self) -> None:
+        if self.series is not None:
+            series, self.series = self.series, None
+            series.give_to(self.session, len(series.items))
 
     def send_many(self, batch: SendBatch, deadline: float, waiter: Any = None) -> Call:
         """The same for several envelopes. A HOLD lets all of them go, or none."""
@@ -190,7 +182,7 @@ class Protocol(Connection):
 
     def flush_handled(self, deadline: float, waiter: Any = None) -> Call:
         """The call ends when all earlier messages are settled, with the error of the first one that has failed."""
-        self._plain = None  # later messages must have a later mark
+        self.end_series()
         if self._network:  # the router holds back good news until the first PING or PROGRESS
             self.flows.is_due = self.flows.is_connected
         return self._calls.flush(Call(SETTLE, next(self.numbers), "", {}, b"", deadline, waiter))
@@ -252,8 +244,8 @@ class Protocol(Connection):
 
     def await_outcomes(self, now: float, timeout: float | None) -> None:
         """Call it before close(), which then also waits for the outcomes of the messages. See OutcomeWait."""
+        self.end_series()
         self._outcomes.begin(now, timeout)
-        self._plain = None  # later messages must have a later mark
         if self._network and self.unsettled:  # as in flush_handled()
             self.flows.is_due = self.flows.is_connected
 
@@ -265,6 +257,7 @@ class Protocol(Connection):
 
         `timeout` may be infinite. A later call can only shorten it.
         """
+        self.end_series()
         if self.closed:
             return
         if now + timeout < self._drain_ends:
@@ -305,6 +298,7 @@ class Protocol(Connection):
 
     def abort(self, now: float) -> None:
         """Ends without another word to the router."""
+        self.end_series()
         self._end_of_drain(None, now)
         self.goodbye, self._streaming = "taken", False
         self._close()
@@ -369,6 +363,7 @@ class Protocol(Connection):
         self.at(now + GREETING, self._no_greeting, self._connection)
 
     def received(self, data: bytes, now: float) -> None:
+        self.end_series()
         self._heard = now
         if not self._streaming:
             return
@@ -419,6 +414,7 @@ class Protocol(Connection):
 
         `unsent` says that nothing was sent of what take() returned last, so that it can go to the next connection.
         """
+        self.end_series()
         greeted, self.address = bool(self.address), ""
         self._streaming = False
         self._connection += 1
@@ -468,6 +464,8 @@ class Protocol(Connection):
 
     def take(self, now: float) -> bytes:
         """The next bytes to write. Don't ask for more before written()."""
+        if self.series is not None:
+            self.end_series()
         if self.discards and self.address and not self.restart.is_under_way:
             self._report_discards()
         if self.topics.is_used and self.goodbye != "taken":
@@ -512,6 +510,7 @@ class Protocol(Connection):
     # When to be called again, and what to do then.
 
     def tick(self, now: float) -> None:
+        self.end_series()
         while self._timers and self._timers[0][0] <= now:
             _, _, action, about = heapq.heappop(self._timers)
             action(about, now)
