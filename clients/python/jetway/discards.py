@@ -14,8 +14,12 @@ KINDS_MAX = 4096
 class Discards(dict[tuple[str, str, str, str, bool], tuple[str, int]]):
     """Counts the discards that are alike."""
 
-    def add(self, service: str, source: str, code: str, message: str, notifies: bool, answer_to: str = "") -> None:
+    is_due = False  # otherwise they can wait for the next PROGRESS
+
+    def add(self, service: str, source: str, code: str, message: str, notifies: bool, answer_to: str = "",
+            can_wait: bool = False) -> None:
         """`source` has sent the envelope to `service`. With `answer_to`, only its answer is lost."""
+        self.is_due = self.is_due or not can_wait
         kind = (service, source, answer_to, code, notifies)
         if len(self) >= KINDS_MAX and kind not in self:
             kind, message = (service, "", "", "link-lost", False), "too many senders to tell"

@@ -485,7 +485,7 @@ class Engine:
                 if isinstance(result, (GeneratorType, AsyncGeneratorType)):
                     raise JetwayError("unsupported", f"{service.name} answers in parts: use a streamed call")
             except BaseException as error:  # also CancelledError: whoever asked must hear of it
-                problem, shared = self._error_of(job, error), None
+                problem, shared = self._error_of(job, error), shared if isinstance(error, Exception) else None
                 if isinstance(error, (KeyboardInterrupt, SystemExit)) and function.on_loop and in_main_thread():
                     self._tasks[job].add_done_callback(lambda task: task.exception())  # it is logged already
                     raise  # this ends the program

@@ -466,7 +466,8 @@ class Protocol(Connection):
         """The next bytes to write. Don't ask for more before written()."""
         if self.series is not None:
             self.end_series()
-        if self.discards and self.address and not self.restart.is_under_way:
+        if (self.discards and (self.discards.is_due or self.flows.is_due) and self.address and
+                not self.restart.is_under_way):
             self._report_discards()
         if self.topics.is_used and self.goodbye != "taken":
             self.control += self.topics.take(now)
@@ -602,6 +603,7 @@ class Protocol(Connection):
     def _report_discards(self) -> None:
         self.control += self.discards.frames()
         self.discards.clear()
+        self.discards.is_due = False
 
     def _pong(self, value: bytes) -> None:
         if self._services.take_pong(value):

@@ -7,7 +7,6 @@ again, it ends the run, and tells the core how far that has come.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 import contextvars
 import inspect
 import sys
@@ -16,6 +15,7 @@ import types
 import weakref
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Generator
+from itertools import repeat
 from typing import Any
 
 from . import forks
@@ -40,12 +40,12 @@ class Run:
 
     def end(self) -> int:
         """Returns how many followers have begun. No other one will."""
-        count = self._count
-        with contextlib.suppress(IndexError):
-            while self.followers:
-                self.followers.pop()
-                count -= 1
-        return count
+        rest: list[Envelope] = []
+        try:
+            rest.extend(map(deque.pop, repeat(self.followers, len(self.followers))))
+        except IndexError:  # the other thread has taken some
+            pass
+        return self._count - len(rest)
 
     def in_thread(self, envelope: Any) -> Any:
         """Returns or raises what has come of the last job."""
