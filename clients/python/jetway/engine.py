@@ -71,6 +71,7 @@ class Engine:
         self.lending: Optional[Lending] = None  # only for the blocking client
         self.last_flush: Optional[asyncio.Task[None]] = None  # only for the other one, once it has published
         self._tasks: Dict[Job, asyncio.Task[None]] = {}
+        self._unbegun: Set[Job] = set()  # their tasks wait for their first step
         self._context = contextvars.copy_context()  # a handler's task gets a copy of this, and not of the last handler's
         self._runs: List[Run] = []      # they have not ended
         self._runs_timer: Optional[asyncio.TimerHandle] = None
@@ -180,6 +181,7 @@ class Engine:
 
     def start(self, job: Job, running: Optional[asyncio.Future[Tuple[Any, Any]]] = None) -> None:
         """With `running`, a thread has begun the handler already."""
+        self._unbegun.add(job)
         self._tasks[job] = self._context.run(lambda: start_task(self.loop, self._handle(job, running)))
         self._latest = job.service
         if self._beat is None:
@@ -449,10 +451,11 @@ class Engine:
     async def _handle(self, job: Job, running: Optional[asyncio.Future[Tuple[Any, Any]]]) -> None:
         """Runs the job's handler, and with a backlog also those of the jobs that follow at once."""
         service, function = job.service, job.service.handler
+        self._unbegun.discard(job)
         shared = None
         if (service.waiting.count and function.on_loop and not function.interrupt and service.concurrency == 1 and
                 SharedTask.is_possible(self.loop)):
-            shared = SharedTask(self._tasks[job])
+            shared = SharedTask(self._tasks[job], len(self._unbegun))
             shared.must_end()  # counts the references before any handler has run
         while True:
             envelope = job.envelope
@@ -591,6 +594,7 @@ class Engine:
         for job in [job for job, task in self._tasks.items() if task.done()]:  # cancelled before its first step
             self.take_back()
             del self._tasks[job]
+            self._unbegun.discard(job)
             self.core.finish(job, time.monotonic(), None, JetwayError("failed", "CancelledError"))
             self.proceed()
         self._beat = None

@@ -70,7 +70,9 @@ class SharedTask:
     handler follows it.
     """
 
-    def __init__(self, task: asyncio.Task[Any]) -> None:
+    def __init__(self, task: asyncio.Task[Any], own_count: int) -> None:
+        """`own_count` callbacks of the loop only begin other handlers. They can wait for RUN_TIME."""
+        self._own_count = own_count
         self.until = time.monotonic() + RUN_TIME
         self._task: Any = task
         self._ready = self._task.get_loop()._ready  # the callbacks of the loop's next turn
@@ -101,13 +103,13 @@ class SharedTask:
                 envelope = followers.popleft()
 
     def must_end(self) -> bool:
-        """Whether anything waits for its turn, or has got hold of the task or changed it since the first call."""
+        """Whether anything else waits for its turn, or has got hold of the task or changed it since the first call."""
         task = self._task
         count = _references_to(task) + _weak_references_to(task)
         if count == self._count:
-            return bool(self._ready or task._must_cancel or task._callbacks)
+            return bool(len(self._ready) > self._own_count or task._must_cancel or task._callbacks)
         self._count = self._count or count
-        return count != self._count or bool(self._ready)
+        return count != self._count or len(self._ready) > self._own_count
 
 
 async def call_in_own_context(function: Callable[[Any], Awaitable[Any]], argument: Any,
