@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterator
-from itertools import chain, filterfalse
+from itertools import chain, filterfalse, islice, takewhile
+from operator import attrgetter
 from typing import Any, Generic, Protocol, TypeVar
 
 from .messages import Envelope
@@ -75,24 +76,25 @@ class Backlog(Generic[Job]):
     def bare_envelopes(self, count: int) -> list[Envelope]:
         """Those of at most so many first messages, up to one that isn't bare."""
         envelopes: list[Envelope] = []
-        for job in self._queue:
-            if len(envelopes) >= count or not job.is_bare:
-                break
+        for job in takewhile(attrgetter("is_bare"), islice(self._queue, count)):
             envelopes.append(job.envelope)
-            envelopes += job.later[:count - len(envelopes)]
-        return envelopes
+            if job.later:
+                envelopes += job.later[:count]
+                if len(envelopes) >= count:
+                    break
+        return envelopes[:count]
 
     def drop(self, count: int) -> Iterator[tuple[Any, float, int]]:
         """Removes the first messages, while none is set aside. Yields the place, arrival and count of each stretch."""
         self.count -= count
         while count:
             job = self._queue[0]
-            later = min(count - 1, len(job.later))
-            yield job.place, job.arrived, 1 + later
-            count -= 1 + later
-            self.size -= job.size + sum(job.sizes[:later])
-            if later < len(job.later):
-                job.skip(1 + later)
+            taken = min(count, 1 + len(job.later)) if job.later else 1
+            yield job.place, job.arrived, taken
+            count -= taken
+            self.size -= job.size + sum(job.sizes[:taken - 1]) if job.later else job.size
+            if taken <= len(job.later):
+                job.skip(taken)
             else:
                 self._queue.popleft()
 

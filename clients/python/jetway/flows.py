@@ -71,7 +71,7 @@ class Flows:
         """The next messages of the connection have this flow, from this number on."""
         flow = self._by_name.get(name) or self._by_name.setdefault(name, Flow(name))
         flow.marks |= SHARED if is_shared or number != flow.received + 1 else 0
-        self._next = Place(flow, number)
+        self._next = new_tuple(Place, (flow, number))
 
     def arrive(self, now: float, count: int = 1) -> Place | None:
         """Returns the place of the first of these messages."""
@@ -98,10 +98,11 @@ class Flows:
     def pass_through(self, first: Place, count: int) -> None:
         """The same as begin() and finish() for so many messages, within `room`."""
         flow, number = first
-        flow.begun = number + count - 1
-        flow.unfinished -= count - 1
+        flow.begun, self._changed[flow], self.has_news = number + count - 1, None, True
+        flow.unfinished -= count
         self._begun += count
-        self.finish(first)
+        if number == 1:
+            self.is_due = self.is_connected
 
     def finish(self, place: Place, kind: int = 0, error: dict[str, Any] | None = None) -> None:
         flow, number = place

@@ -367,15 +367,18 @@ class Protocol(Connection):
         self._heard = now
         if not self._streaming:
             return
+        service = None  # that has got the latest envelope of the present flow
         try:
             for kind, flags, hops, body in self._reader.read(data):
                 if kind == ENVELOPE and self.address:
-                    if (service := self._envelope(body, flags, now)) is not None and type(body) is bytes:
+                    before, service = service, self._envelope(body, flags, now)
+                    if service is not None and service is before and type(body) is bytes:
                         self._alike_envelopes(service, body, flags, hops, now)
                 elif kind == TOPIC and self.address:
                     self.topics.received(body)
                 elif kind == FLOW and self.address:
                     self.flows.start(*unpack(body))
+                    service = None
                 elif kind == SETTLED and self.address:
                     self.unsettled.settle(unpack(body))
                     self.flows.on_settled()

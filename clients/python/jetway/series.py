@@ -23,7 +23,9 @@ class Series:
         self.items: list[bytes] = []  # the packed data of those that were written
 
     def give_to(self, session: Session, count: int) -> None:
-        if count:
+        if count == 1:
+            session.keep((self._call, self.items[0], len(self.head) + len(self.items[0])))
+        elif count:
             session.keep_all(self._call, self.items[:count], len(self.head))
 
     def own_call(self, number: int, item: bytes, deadline: float, waiter: Any) -> Call:

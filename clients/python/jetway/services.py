@@ -136,7 +136,12 @@ class Services:
         if service is None or self._connection.out_of_time:
             self.discard(envelope, service, now, JetwayError("no-instance", "the service has just ended"), place=place)
             return None
-        self._enqueue(Job(service, envelope, size, now, place, is_bare), size, now)
+        if not self._watching:
+            self._start_watching(now)
+        service.waiting.append(Job(service, envelope, size, now, place, is_bare))
+        self.inbox += size
+        if len(service.running) < service.concurrency:
+            self._start(service, now)
         return service
 
     def deliver_alike(self, service: Service, envelopes: list[Envelope], sizes: list[int], now: float,
@@ -144,16 +149,9 @@ class Services:
         """The same for bare messages that follow one which deliver() has brought to this service."""
         job = Job(service, envelopes[0], sizes[0], now, first, True)
         job.later, job.sizes = envelopes[1:], sizes[1:]
-        self._enqueue(job, sum(sizes), now)
-
-    def _enqueue(self, job: Job, size: int, now: float) -> None:
-        if not self._watching:
-            self._start_watching(now)
-        service = job.service
         service.waiting.append(job)
-        self.inbox += size
-        if len(service.running) < service.concurrency:
-            self._start(service, now)
+        self.inbox += sum(sizes)
+        self._start(service, now)
 
     def start_all(self, now: float) -> None:
         for service in self.by_name.values():
@@ -189,7 +187,7 @@ class Services:
         if (not job.is_bare or service.concurrency > 1 or service.waiting.aside or self._held or
                 self._calls.answer_bytes > MOST_ANSWERS or job not in service.running):
             return []
-        return service.waiting.bare_envelopes(min(count_max, self._connection.flows.room))
+        return service.waiting.bare_envelopes(max(0, min(count_max, self._connection.flows.room)))
 
     def advance(self, job: Job, count: int, now: float) -> Job:
         """So many followers have begun, each after a success of the one before. Returns the last, which runs."""
@@ -203,7 +201,8 @@ class Services:
         for place, arrived, finished in service.waiting.drop(count - 1):
             service.queue_time += finished * ((job.since + now) / 2 - arrived)  # for all that is known
             if place is not None:
-                self._expect_news(now)
+                if not flows.has_news:
+                    self._expect_news(now)
                 flows.pass_through(place, finished)
         last = service.waiting.pop(None)
         assert last is not None
