@@ -36,7 +36,7 @@ class Calls:
         self._rolls: dict[int, Roll] = {}  # of those that go to many
         self.count = 0                  # open calls of the program
         self.answer_bytes = 0           # of answers that wait to be written
-        self._will_time_answers = False
+        self._sweep_at = FOREVER        # see _time()
         self.on_serve_ended: Callable[[Call], None] = lambda _: None  # before the router had the name
         self._storing = connection.unsettled.storing.calls
         connection.unsettled.storing.end = self.end
@@ -57,10 +57,30 @@ class Calls:
         elif self._connection.refusal is not None and not self._connection.address:
             self.fail(call, self._connection.refusal.code, self._connection.refusal.message)
         else:
-            if call.deadline != FOREVER:
-                self._connection.at(call.deadline, self.expired, call)
+            if call.deadline < self._sweep_at or call.kind is SERVE or call.kind is SETTLE:
+                self._time(call)
             return True
         return False
+
+    def _time(self, call: Call) -> None:
+        """Most envelopes end long before their deadline. So one that is due after `_sweep_at` gets its timer then."""
+        if call.deadline == FOREVER:
+            return
+        if self._sweep_at == FOREVER and call.kind is not SERVE and call.kind is not SETTLE:
+            self._sweep_at = call.deadline
+            self._connection.at(call.deadline, self._sweep, call.number)
+        else:
+            self._connection.at(call.deadline, self.expired, call)
+
+    def _sweep(self, first: int, now: float) -> None:
+        sweep_at, self._sweep_at = self._sweep_at, FOREVER
+        calls = {call.number: call for call in self._open_envelopes() if call.number >= first}
+        for _, call in sorted(calls.items()):
+            if sweep_at <= call.deadline < FOREVER:
+                self._connection.at(call.deadline, self.expired, call)
+
+    def _open_envelopes(self) -> list[Call]:
+        return [*self.asked.values(), *self.writing, *self.unwritten(), *(one.call for one in self._storing.values())]
 
     def flush(self, call: Call) -> Call:
         if self.may_begin(call):
@@ -327,8 +347,7 @@ class Calls:
             self.give_up(call, "the client was closed")
 
     def close(self) -> None:
-        for call in [*self.asked.values(), *self.writing, *self.unwritten(), *self._connection.unsettled.flushes,
-                     *(waiting.call for waiting in self._storing.values())]:
+        for call in [*self._open_envelopes(), *self._connection.unsettled.flushes]:
             if call.kind is not ANSWER:
                 self.fail(call, "closed", "the client was closed")
             elif call.queue is not None:
@@ -392,18 +411,10 @@ class Calls:
 
     def _enqueue_answer(self, call: Call, queue: OrderedDict[int, Call]) -> None:
         self.answer_bytes += len(call.data) + ANSWER_OVERHEAD
-        if not self._will_time_answers:
-            self._will_time_answers = True
-            self._connection.at(call.deadline, self._time_answers, call.number)
+        if call.deadline < self._sweep_at:
+            self._time(call)
         queue[call.number] = call
         call.queue = queue
-
-    def _time_answers(self, first: int, now: float) -> None:
-        """Most answers are written at once. So only those get a timer that still wait at the first one's deadline."""
-        self._will_time_answers = False
-        for call in (*self.unwritten(), *self.writing):
-            if call.kind is ANSWER and call.number >= first:
-                self._connection.at(call.deadline, self.expired, call)
 
     # A restart of the router.
 
