@@ -106,7 +106,10 @@ class Lease:
             self._begun.append((self._written, series))
         item, written = pack_data(self._pack, data), self._written
         length = len(series.head) + len(item)
-        if length > self._core.max_frame or self._poller.poll(0):
+        if self._poller.poll(0):
+            self._hand_over_input()
+            return None
+        if length > self._core.max_frame:
             return None
         self._deadline = time.monotonic() + timeout
         self._envelopes_left -= 1
@@ -138,7 +141,10 @@ class Lease:
         call = Call(kind, number, fields["destination"], fields, packed, time.monotonic() + timeout, waiter)
         settles = kind is SEND and as_message(call).mark
         frame = self._frame(fields, packed, SETTLES if settles else 0)
-        if not frame or self._poller.poll(0):  # the router may have said HOLD or GOODBYE
+        if self._poller.poll(0):
+            self._hand_over_input()
+            return None
+        if not frame:
             return None
         exchange = Exchange(call, frame)
         self._exchanges.append(exchange)
@@ -177,6 +183,11 @@ class Lease:
         self._begun.append((result, envelope))
         self._envelopes_left -= 1
         self._bytes_left -= envelope[2]
+
+    def _hand_over_input(self) -> None:
+        """The router may have said HOLD or GOODBYE. Unless the engine has read that, it would lend the socket again."""
+        self._exchanges.append(exchange := Exchange())
+        self._use_socket(os.read, READ_SIZE, exchange.received)
 
     def _is_ping_due(self) -> bool:
         return self._envelopes_left <= 0 or self._bytes_left <= 0
