@@ -191,7 +191,9 @@ class Calls:
         parts += (HEADER.pack(length, ENVELOPE, SETTLES if call.mark else 0, 0, 0), head, data)
         if asks:
             self.asked[call.number] = call
-        connection.session.keep((call.number, b"", length) if asks else (call, data, length))
+            connection.session.keep((call.number, b"", length))
+        else:
+            connection.session.keep((call, data, length))
         self.writing.append(call)
         return length
 

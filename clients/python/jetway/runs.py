@@ -95,7 +95,7 @@ class SharedTask:
                     result = stop.value
                 else:
                     self.until = 0.0
-                    return await _resume(context, work, awaited)
+                    return await _resume(context, work, awaited)  # type: ignore[misc]  # as in call_in_own_context()
                 if not followers or (result is not None and isinstance(result, GENERATORS)):
                     return result
                 if time.monotonic() >= self.until or self.must_end() or forks.generation() != generation:

@@ -260,7 +260,7 @@ class Services:
         service.handler_time += now - job.since
         if error is not None and is_one_way(job.envelope):
             self._connection.discards.add(service.name, "", "failed", "", False, can_wait=job.place is not None)
-        has_no_stream = (error is not None and getattr(job.envelope, "_ticket", "") and
+        has_no_stream = (error is not None and bool(getattr(job.envelope, "_ticket", "")) and
                          not hasattr(job.envelope, "_parts"))
         self._answer(job.envelope, service, now, data, error, job.arrived, None if has_no_stream else BEGUN,
                      job.place)

@@ -7,8 +7,6 @@ from __future__ import annotations
 
 import os
 from collections import deque
-from itertools import repeat
-from operator import itemgetter
 from typing import Any, Union
 
 import msgpack
@@ -51,7 +49,7 @@ class Session:
 
     def keep(self, written: Written) -> None:
         call, data, length = written
-        if type(call) is Call and call.mark:
+        if isinstance(call, Call) and call.mark:
             self._unsettled.add(self._count, call, [data])
         self._kept.append(written)
         self._count += 1
@@ -61,9 +59,9 @@ class Session:
         """A router can stop in the middle of a batch, so each envelope is kept by itself."""
         if call.mark:
             self._unsettled.add(self._count, call, items)
-        self._kept.extend(zip(repeat(call), items, lengths := [overhead + len(item) for item in items]))
+        self._kept.extend([(call, item, overhead + len(item)) for item in items])
         self._count += len(items)
-        self._size += sum(lengths)
+        self._size += overhead * len(items) + sum(map(len, items))
 
     def forget_last(self, count: int) -> None:
         """The operating system has refused these envelopes, so they were never written."""
@@ -110,5 +108,5 @@ class Session:
 
     def _drop_up_to(self, number: int) -> None:
         kept = self._kept
-        count = min(len(kept), len(kept) - self._count + number)
-        self._dropped_size += sum(map(itemgetter(2), map(deque.popleft, repeat(kept, count))))
+        for _ in range(min(len(kept), len(kept) - self._count + number)):
+            self._dropped_size += kept.popleft()[2]

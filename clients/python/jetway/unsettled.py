@@ -6,7 +6,6 @@ import copy
 from collections import deque
 from collections.abc import Callable
 from itertools import repeat
-from operator import itemgetter
 from typing import Any
 
 from .messages import DURABLE_KEY, FAILED_ENVELOPES, Envelope, JetwayError, error_in, unpack
@@ -127,8 +126,8 @@ class Unsettled:
     def take(self, first: int, end: int) -> list[Kept]:
         kept = self._kept
         numbers = range(first, end) if end - first <= len(kept) else [one for one in kept if first <= one < end]
-        taken = list(filter(None, map(kept.pop, numbers, repeat(None))))
-        self._size = self._size - sum(map(len, map(itemgetter(1), taken))) if kept else 0
+        taken = [message for number in numbers if (message := kept.pop(number, None)) is not None]
+        self._size = self._size - sum([len(data) for _, data in taken]) if kept else 0
         if self._queued:
             self._queued.difference_update(numbers)
         return taken
