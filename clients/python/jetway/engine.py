@@ -187,7 +187,7 @@ class Engine:
         if self._beat is None:
             self._start_beat()
 
-    def write_rest(self, data: bytes) -> None:
+    def write_rest(self, data: memoryview) -> None:
         """Finishes a frame that a borrower has begun."""
         assert self._stream is not None
         self._stream.transport.write(data)

@@ -67,7 +67,7 @@ class Lease:
         self._begun: list[tuple[list[int], Written | Series]] = []  # for the session, with the results of its writes
         self._series: Series | None = None  # the last of these
         self._written: list[int] = []  # its results
-        self._deadline = 0.0  # of its last message
+        self._last = b"", 0.0  # the frame and the deadline of its last message
 
     def end(self) -> Exchange | None:
         """For the engine: gives the session what was written. The borrower doesn't touch the socket afterwards."""
@@ -86,9 +86,10 @@ class Lease:
             is_cut = results[-1] < 4 + length
             sent.give_to(session, len(results) - is_cut)
             if is_cut:
-                call = sent.own_call(self._core.next_number(), item, self._deadline, self.waiter)
+                frame, deadline = self._last
+                call = sent.own_call(self._core.next_number(), item, deadline, self.waiter)
                 session.keep((call, item, length))
-                exchange = Exchange(call, length.to_bytes(4, "big") + sent.head + item)
+                exchange = Exchange(call, frame)
                 exchange.written = results[-1:]
         return exchange
 
@@ -111,14 +112,15 @@ class Lease:
             return None
         if length > self._core.max_frame:
             return None
-        self._deadline = time.monotonic() + timeout
+        frame = length.to_bytes(4, "big") + series.head + item
+        self._last = frame, time.monotonic() + timeout
         self._envelopes_left -= 1
         self._bytes_left -= length
         series.items.append(item)
-        self._use_socket(os.write, length.to_bytes(4, "big") + series.head + item, written)
+        self._use_socket(os.write, frame, written)
         if len(written) < len(series.items):
             return None
-        if written[-1] < 4 + length:
+        if written[-1] < len(frame):
             return False
         self.uses += 1
         self._borrower.release()

@@ -77,7 +77,7 @@ class Lending:
             if exchange.call is not None:
                 exchange.call.waiter.call = exchange.call
                 engine.core.adopt_call(exchange.call)
-            engine.write_rest(exchange.frame[exchange.written[0]:])
+            engine.write_rest(memoryview(exchange.frame)[exchange.written[0]:])
         if exchange.envelope is not None and self._service is not None:
             self._adopted[lease] = engine.workers.adopt()
             engine.start(engine.core.adopt_job(self._service, exchange.envelope, exchange.began), self._adopted[lease])
