@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 from collections import OrderedDict, deque
 from collections.abc import Iterable, Iterator
@@ -30,6 +31,7 @@ _FILTER = re.compile(rf"{_NAME}(?:/{_PART}|/\*)*(?:/\*\*)?")
 Publication = tuple[str, bytes, int]  # the topic, the packed data, and their size; empty data ends the value
 
 
+@functools.lru_cache(maxsize=1024)
 def checked_name(topic: str, is_filter: bool = False) -> str:
     """The service's name at the beginning of a topic or a filter. Raises `bad-topic`."""
     found = (_FILTER if is_filter else _TOPIC).fullmatch(topic)
