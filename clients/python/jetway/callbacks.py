@@ -30,6 +30,7 @@ class Callbacks:
         self._failures = Failures()     # while it has any, it is an argument in `_waiting`
         self._task: asyncio.Task[None] | None = None
         self._call: asyncio.Task[Any] | None = None  # each has a task of its own, as a handler has
+        self._function: Any = None      # of that call
 
     def add(self, function: Any, argument: Any) -> None:
         if function is None:
@@ -54,7 +55,8 @@ class Callbacks:
     def end(self, on_error: Any, then: Callable[[], None]) -> None:
         """Only the calls of `on_error` get some more time."""
         task = self._task
-        if task is not None and any(function is on_error for function, *_ in self._waiting):
+        functions = [self._function, *(function for function, *_ in self._waiting)]
+        if task is not None and on_error is not None and any(function is on_error for function in functions):
             self._loop.call_later(LAST_CALLBACKS, task.cancel)
             self._loop.call_later(LAST_CALLBACKS / 2, setattr, self._failures, "merges", True)
             task.add_done_callback(lambda _: then())
@@ -84,6 +86,7 @@ class Callbacks:
                 argument = self._failures.take()
                 if self._failures:
                     self._waiting.append([function, self._failures, 1])
+            self._function = function
             call = self._call = start_task(self._loop, self._run(function, argument))
             await outlast(call)
             error = asyncio.CancelledError() if call.cancelled() else call.exception()
