@@ -286,6 +286,7 @@ private:
     void forget_catalog(Record& record);
     bool erase_if_unused(Record& record);
     void offer_changed(Record& record);
+    void number_changed(Record& record, base::Instant now);
     void mark_changed(LinkId id, Link& link, Record& record, bool repeat);
 
     // gossip.cpp: links, our own machine, deadlines, views.

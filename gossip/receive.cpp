@@ -498,6 +498,11 @@ void Gossip::hear_request(LinkId id, Link& link, const envelope::SequenceRequest
     } else if (offer.reachable() && offer.sequence >= request.sequence) {
         mark_changed(id, link, *found, true);
     } else if (!ours) {
+        Machine& machine = found->second;
+        if (Exchange* exchange = machine.find(id)) {
+            exchange->awaits_number = true;
+            machine.awaited_sequence = std::max(machine.awaited_sequence, request.sequence);
+        }
         pass_on(id, *found, request, now);
     } else if (!withdrawn_ && own_number_.request(request.sequence, now, overload_pause(now))) {
         offer_changed(*own_);

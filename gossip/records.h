@@ -50,6 +50,7 @@ struct Exchange {
     bool asked = false;    // we sent a request over this link since the machine's last `due`
     bool is_wanted = false;  // the neighbour has asked for the catalog
     bool was_sent = false;   // before the full announcement, the neighbour had the catalog from us
+    bool awaits_number = false;  // the neighbour has requested a number that we didn't have
     std::uint64_t heard_route = 0;
     std::uint64_t announced_route = 0;
     CatalogId heard_catalog;
@@ -74,6 +75,7 @@ struct Machine {
     base::Instant due = base::never;    // when to ask again or, without routes, when to forget it
     std::uint64_t passed_sequence = 0;  // of the request that was last sent or passed on
     base::Instant passed_at{};
+    std::uint64_t awaited_sequence = 0;  // the highest one that a neighbour awaits
     std::uint64_t changed_in = 0;  // number of the call that last listed it as changed
     std::uint8_t asks = 0;         // requests without success so far; each doubles the wait
     std::uint8_t urgent_asks = 0;  // the same without a sound route, since its routes last changed
@@ -155,7 +157,7 @@ struct Link {
     std::uint8_t misnamed = 0;   // how many of the latest announcements named a wrong sender
 
     // To be sent. Each …_at is the earliest time to send it.
-    bool has_deferred = false;  // the next heartbeat names catalogs that the neighbour should have
+    bool has_deferred = false;  // the next heartbeat brings sequence numbers, or names catalogs
     // The link has carried something whose loss no digest would show.
     bool resumes_in_full = false;
     bool has_begun = false;  // its first full announcement

@@ -262,8 +262,13 @@ void Gossip::list_deferred(LinkId id, Link& link) {
     }
     for (Record& record : machines_) {
         Exchange* exchange = record.second.find(id);
-        if (exchange != nullptr && !exchange->listed && lacks_catalog(record.second, *exchange) &&
-            link.is_open()) {
+        if (exchange == nullptr || exchange->announced_route == 0) {
+            continue;
+        }
+        if (exchange->announced_route != record.second.offer_digest) {
+            mark_changed(id, link, record, false);
+        }
+        if (!exchange->listed && lacks_catalog(record.second, *exchange) && link.is_open()) {
             exchange->listed = true;
             link.catalogs.push_back(&record);
         }

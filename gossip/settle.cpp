@@ -55,8 +55,20 @@ void Gossip::settle(Record& record, base::Instant now) {
                           machine.routes.offer().cost, machine.routes.offer().hops);
     };
     const auto former = way();
+    const Offer offered = machine.routes.offer();
     if (machine.routes.select([this](LinkId a, LinkId b) { return before(a, b); })) {
-        offer_changed(record);
+        const Offer& offer = machine.routes.offer();
+        const bool is_only_newer = offer.sequence > offered.sequence &&
+                                   offer.cost == offered.cost && offer.hops == offered.hops;
+        is_only_newer ? number_changed(record, now) : offer_changed(record);
+    }
+    // A request that we have just passed on may have gone into the failure. No other router's answer
+    // would bring its number here soon, so it follows the route.
+    if (const LearnedRoute* selected = machine.routes.selected();
+        selected != nullptr && selected->link != std::get<0>(former) &&
+        selected->sequence < machine.awaited_sequence && now - machine.passed_at < request_repeat) {
+        links_.at(selected->link).request(record.first, {machine.awaited_sequence, request_hops});
+        ++counters_.requests_passed;
     }
     if (way() != former) {
         ++selected_version_;
@@ -195,6 +207,26 @@ void Gossip::offer_changed(Record& record) {
         if (offer_of(record, link).reachable() ||
             (exchange != nullptr && exchange->announced_route != 0)) {
             mark_changed(id, link, record, false);
+        }
+    }
+}
+
+// A newer number for the same route is urgent only for the neighbours that have requested it, and
+// for the machine itself, which may have to overtake it. The others get it with a heartbeat.
+// Otherwise each route that a failure breaks would cost an announcement on every link of the mesh.
+void Gossip::number_changed(Record& record, base::Instant now) {
+    Machine& machine = record.second;
+    machine.offer_digest = 0;
+    for (Exchange& exchange : machine.exchanges) {
+        Link& link = links_.at(exchange.link);
+        if (exchange.awaits_number || record.first == link.neighbour) {
+            exchange.awaits_number &= machine.routes.offer().sequence < machine.awaited_sequence;
+            mark_changed(exchange.link, link, record, false);
+        } else if (exchange.announced_route != 0) {
+            link.has_deferred = true;
+            if (link.has_relayed) {  // its alternatives are feasible only with equal numbers
+                link.heartbeat_at = std::min(link.heartbeat_at, now + options_.interval);
+            }
         }
     }
 }

@@ -310,6 +310,54 @@ TEST_SUITE("gossip.requests") {
         CHECK(requests(sent[1]).empty());
     }
 
+    TEST_CASE("a newer number goes at once to those who await it, and later to the others") {
+        Table t;
+        t.meet(1, "b");
+        t.meet(2, "c");
+        t.meet(3, "d");
+        t.say(1, {{"m", 7, 1, 1}});
+        t.say(2, {}, {{"m", 9, 9}});
+        t.wait(milliseconds(40));
+        const auto tells = [](const std::vector<envelope::Announce>& sent, std::uint64_t number) {
+            return sent.size() == 1 &&
+                   sent[0].routes == std::vector<envelope::RouteEntry>{{"m", number, 2, 2}};
+        };
+        for (const std::uint64_t number : {8U, 9U}) {
+            t.say(1, {{"m", number, 1, 1}});
+            auto sent = t.wait(milliseconds(40));
+            CHECK(sent.size() == 1);
+            CHECK(tells(sent[2], number));
+        }
+        t.say(1, {{"m", 10, 1, 1}});
+        CHECK(t.wait(milliseconds(40)).empty());
+        SUBCASE("with the next heartbeat") {
+            auto sent = t.wait(seconds(5));
+            CHECK((tells(sent[1], 10) && tells(sent[2], 10) && tells(sent[3], 10)));
+        }
+        SUBCASE("when they request it") {
+            t.say(3, {}, {{"m", 8, 9}});
+            CHECK(tells(t.sent()[3], 10));
+        }
+        SUBCASE("with a new cost") {
+            t.say(1, {{"m", 11, 2, 1}});
+            CHECK(t.sent().size() == 3);
+        }
+    }
+
+    TEST_CASE("a request that has just been passed on follows a change of the route") {
+        Table t;
+        t.meet(1, "b");
+        t.meet(2, "c");
+        t.meet(3, "d");
+        t.say(1, {{"m", 7, 1, 1}});
+        t.say(2, {{"m", 7, 1, 1}});
+        t.wait(milliseconds(40));
+        t.say(3, {}, {{"m", 8, 9}});
+        REQUIRE(requests(t.wait(milliseconds(40))[1]).size() == 1);
+        t.say(1, {{"m", 7, infinity, 0}});
+        CHECK(requests(t.sent()[2]) == std::vector<envelope::SequenceRequest>{{"m", 8, 255}});
+    }
+
     TEST_CASE("a request without hops left ends here") {
         Table t;
         t.meet(1, "b");
