@@ -125,8 +125,8 @@ JETWAY_INLINE Client::Client(std::string router, Options options)
 }
 
 JETWAY_INLINE Client::~Client() {
-    if (engine_ &&
-        engine_->is_foreign()) {  // its thread and its connection belong to the parent process
+    // The engine can't be closed in a child of fork(), or if a signal has interrupted its work.
+    if (engine_ && !engine_->topics().lock_at_exit()) {
         static_cast<void>(new (std::nothrow) std::shared_ptr<detail::Engine>(std::move(engine_)));
     } else if (engine_) {
         engine_->close(detail::usual_drain);

@@ -77,13 +77,19 @@ public:
         }
     }
 
-    // A signal handler may have called exit() while its own thread has the mutex.
-    void flush_at_exit() {
+    // A signal handler may have called exit() while its own thread has the mutex. The result then
+    // has no lock.
+    std::unique_lock<std::mutex> lock_at_exit() {
+        constexpr int tries_max = 1'000;
         Lock lock(mutex_, std::defer_lock);
-        const Time deadline = Clock::now() + std::chrono::seconds(1);
-        while (!is_foreign() && !lock.try_lock() && Clock::now() < deadline) {
+        for (int tries = 0; !is_foreign() && !lock.try_lock() && tries < tries_max; ++tries) {
             std::this_thread::sleep_for(poll_interval);
         }
+        return lock;
+    }
+
+    void flush_at_exit() {
+        Lock lock = lock_at_exit();
         if (lock) {
             wire_.flush();  // run() may have gathered answers
             wire_.wake();   // this thread may have been reading in its place
