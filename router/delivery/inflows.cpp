@@ -383,6 +383,10 @@ void Inflows::on_progress(const Connection& client, const envelope::Progress& pr
         }
         if (Inflow* flow = find(report.part.flow)) {
             receivers_.apply(*flow, client, report, now);
+            // All is handled, so the sender may be waiting. The program spaces its reports itself.
+            if (!flow->news.empty() && report.running.empty() && report.begun + 1 == flow->next) {
+                receipts_.owe(*flow, now);
+            }
         }
     }
 }

@@ -5,7 +5,7 @@
 namespace jetway::router {
 
 namespace {
-constexpr base::Duration handled_report_delay = std::chrono::milliseconds(5);
+constexpr base::Duration handled_report_interval = std::chrono::milliseconds(5);
 constexpr base::Duration sender_silence = std::chrono::seconds(1);
 constexpr std::size_t fates_in_report_max = 512;
 constexpr std::size_t unconfirmed_report_bytes_max = std::size_t{4} << 20U;
@@ -69,9 +69,8 @@ void SenderReports::add(std::uint64_t client, const envelope::Fate& fate, base::
     if (news.empty() || !news.back().extend(fate)) {
         news.push_back(fate);
     }
-    const bool is_first = found->second.written + found->second.confirmed == 0;
-    write_at_ =
-        std::min(write_at_, fate.is_urgent() || is_first ? now : now + handled_report_delay);
+    const base::Instant spaced = std::max(now, found->second.written_at + handled_report_interval);
+    write_at_ = std::min(write_at_, fate.is_urgent() ? now : spaced);
 }
 
 void SenderReports::hurry(std::uint64_t client, base::Instant now) {
@@ -95,6 +94,7 @@ base::Instant SenderReports::earliest_report(const Client& client) const {
 
 void SenderReports::write_to(Client& client, base::Instant now) {
     client.reads = true;
+    client.written_at = now;
     const std::span<const envelope::Fate> news = client.news;
     for (std::size_t at = 0; at < news.size(); at += fates_in_report_max) {
         base::Bytes& report = client.reports.emplace_back();

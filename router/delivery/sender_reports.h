@@ -48,6 +48,7 @@ private:
     struct Client {
         TerminalId terminal = 0;  // 0 while it is away
         base::Instant until = base::never;
+        base::Instant written_at = base::Instant::min();
         std::vector<envelope::Fate> news;
         std::deque<base::Bytes> reports;  // unconfirmed
         std::size_t bytes = 0;            // of those

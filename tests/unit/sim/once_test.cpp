@@ -100,6 +100,20 @@ TEST_SUITE("sim.once") {
         }
     }
 
+    TEST_CASE("the outcome of a lone message waits for no timer") {
+        for (const HostId host : {0U, 1U}) {
+            Shop shop(Scenario::linked(2, {{0, 1}}));
+            shop.serve(host);
+            for (int i = 0; i < 5; ++i) {
+                shop.send();
+                shop.pass(milliseconds(4));
+                CHECK(!shop.programs.front().has_unsettled());
+                shop.pass(milliseconds(100));
+            }
+            shop.check_all_ran_once();
+        }
+    }
+
     TEST_CASE("a client without a library gets one of an answer and its copy") {
         for (const bool is_original_first : {false, true}) {
             Scenario mesh(Scenario::linked(3, {{0, 1}, {0, 2}, {1, 2}}));
