@@ -20,6 +20,8 @@ constexpr int streams_slowdown = 4;
 // Reverse proxies commonly end a connection after 60 s of silence.
 constexpr base::Duration rare_interval_max = std::chrono::seconds(50);
 constexpr base::Duration rare_ping_lag = std::chrono::seconds(5);
+constexpr base::Duration watched_interval = std::chrono::seconds(8);
+constexpr base::Duration watched_time = std::chrono::seconds(75);  // idle streams ask once a minute
 constexpr std::uint8_t ping_nil = 0xc0;
 constexpr std::uint8_t ping_value_max = 127;  // msgpack writes it as one byte
 
@@ -40,6 +42,15 @@ void Liveness::on_idle_proposal(std::uint64_t interval_ms, bool is_dialled) {
     is_dialled_ = is_dialled;
 }
 
+void Liveness::on_streamed(base::Instant now) {
+    streamed_since_ = now > streamed_at_ + in_use_time ? now : streamed_since_;
+    streamed_at_ = now;
+}
+
+void Liveness::watch_streams_of(const Liveness& connection) {
+    watched_until_ = std::max(watched_until_, connection.streamed_at_ + watched_time);
+}
+
 // One PING is enough for both ends. On the second connection, the end that has dialled sends it. On
 // the link's own connection the ends take turns, so that both measure the round trip: the end that
 // has answered the last PING sends the next one a little early.
@@ -48,21 +59,25 @@ base::Instant Liveness::rare_ping_at() const {
         return std::max(pinged_at_, last_heard_) + rare_interval_max +
                (is_dialled_ ? base::Duration{} : rare_ping_lag);
     }
-    if (peer_pinged_at_ < pinged_at_ || 2 * rare_interval() > rare_interval_max) {
-        return pinged_at_ + rare_interval();
+    const base::Duration interval =
+        pinged_at_ < watched_until_ ? std::min(rare_interval(), watched_interval) : rare_interval();
+    if (peer_pinged_at_ < pinged_at_ || 2 * interval > rare_interval_max) {
+        return pinged_at_ + interval;
     }
-    const base::Duration lead = rare_interval() / (is_dialled_ ? 20 : 40);
-    return std::min(peer_pinged_at_ - lead, pinged_at_ + rare_interval()) + rare_interval();
+    const base::Duration lead = interval / (is_dialled_ ? 20 : 40);
+    return std::min(peer_pinged_at_ - lead, pinged_at_ + interval) + interval;
 }
 
-// With rare PINGs, the peer has as long for its answer as it has with the usual ones.
+// With rare PINGs, the peer has as long for its answer as it has with the usual ones. A watched link
+// is dead as soon as one with the usual PINGs would be.
 base::Instant Liveness::dead_at() const {
     const base::Duration dead_after = slowdown_ * options_->dead_after;
     if (peer_interval_ == base::Duration{}) {
         return last_heard_ + dead_after;
     }
-    return is_waiting() ? std::max(last_heard_ + dead_after, asked_at_ + dead_after * 2 / 3)
-                        : base::never;
+    const bool is_watched = rare_interval() > base::Duration{} && asked_at_ < watched_until_;
+    const base::Duration wait = is_watched ? dead_after - watched_interval : dead_after * 2 / 3;
+    return is_waiting() ? std::max(last_heard_ + dead_after, asked_at_ + wait) : base::never;
 }
 
 std::uint8_t Liveness::on_ping_sent(base::Instant now) {
@@ -105,19 +120,26 @@ base::Instant Liveness::ping_at() const {
         in_use = std::min({in_use, last_sent_ + options.hello,
                            pinged_at_ + std::max(in_use_measure_interval, options.hello)});
     }
-    // A deadline before the use began would look as if this process had been paused.
-    return in_use <= used_at_ + in_use_time ? std::min(std::max(in_use, used_at_), idle) : idle;
+    const base::Instant use_ends_at =
+        std::max(used_at_ + in_use_time,
+                 streamed_at_ + std::min(streamed_at_ - streamed_since_, in_use_time));
+    // A deadline before the use began would look as if this process had been paused, and then all its
+    // connections would get a PING.
+    const base::Instant crossed_at =
+        pinged_at_ < watched_until_ ? watched_until_ - watched_time : base::Instant::min();
+    return std::max(
+        {in_use <= use_ends_at ? std::min(in_use, idle) : idle, last_use(), crossed_at});
 }
 
 bool Liveness::is_in_use(base::Instant now) const {
-    return now <= used_at_ + in_use_time;
+    return now <= last_use() + in_use_time;
 }
 
 base::Instant Liveness::answer_due() const {
     const base::Instant due =
         std::max(std::max(asked_at_, last_heard_ + options_->hello) + answer_timeout(),
                  last_heard_ + suspect_silence_min);
-    const base::Instant wanted_at = std::max(used_at_, hurried_at_);
+    const base::Instant wanted_at = std::max(last_use(), hurried_at_);
     const bool is_idle =
         peer_idles_ && !options_->fixed.hello && wanted_at + in_use_time < asked_at_;
     return std::max(due, is_idle ? asked_at_ + idle_answer_timeout : wanted_at);

@@ -42,8 +42,15 @@ public:
         asked_at_ = base::never;
     }
     void on_sent(base::Instant now) { last_sent_ = now; }
-    // An envelope or a part of a stream has passed, in either direction.
+    // An envelope has passed, in either direction.
     void on_used(base::Instant now) { used_at_ = now; }
+    // The same for a message of a stream. A stream repeats what isn't answered, so the fast PINGs
+    // outlast its messages only for as long as those have been coming.
+    void on_streamed(base::Instant now);
+    // Call it for a link's own connection, with each of its connections. A link that streams cross
+    // gets its idle PINGs more often. So the routes tell their ends of a failure, and the ends needn't
+    // probe the whole path.
+    void watch_streams_of(const Liveness& connection);
     bool is_in_use(base::Instant now) const;
     // Somebody needs to know soon whether the link works, although it may be idle.
     void hurry(base::Instant now) { hurried_at_ = now; }
@@ -67,6 +74,7 @@ public:
 private:
     base::Instant answer_due() const;
     base::Instant rare_ping_at() const;
+    base::Instant last_use() const { return std::max(used_at_, streamed_at_); }
 
     const Options* options_;
     bool peer_idles_ = false;  // a router needs no fast PINGs while the link is idle
@@ -78,6 +86,9 @@ private:
     base::Instant pinged_at_;
     base::Instant peer_pinged_at_ = base::Instant::min();
     base::Instant used_at_ = base::Instant::min();
+    base::Instant streamed_at_ = base::Instant::min();
+    base::Instant streamed_since_ = base::Instant::min();  // without a pause
+    base::Instant watched_until_ = base::Instant::min();
     base::Instant hurried_at_ = base::Instant::min();
     base::Instant asked_at_ = base::never;       // the first PING since last_heard_
     base::Instant measured_from_ = base::never;  // the PING that measures

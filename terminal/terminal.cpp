@@ -134,7 +134,9 @@ bool Terminal::on_other_frame(const Frame& frame, base::Instant now, Receiver& r
         send_control(Kind::pong, frame.body, now);
         output_.release_run();
     } else if (wants(frame.kind)) {
-        if (frame.kind != Kind::announce && frame.kind != Kind::records) {
+        if (frame.kind == Kind::stream) {
+            liveness_.on_streamed(now);
+        } else if (frame.kind != Kind::announce && frame.kind != Kind::records) {
             liveness_.on_used(now);
         }
         receiver.on_frame(spec_.id, frame);
@@ -268,7 +270,7 @@ bool Terminal::send_stream(const envelope::Header& header, base::ByteView head, 
     }
     output_.push(header, head, data, owner);
     count_sent(size, now);
-    liveness_.on_used(now);
+    liveness_.on_streamed(now);
     return true;
 }
 

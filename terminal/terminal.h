@@ -179,6 +179,8 @@ public:
     void set_keepalive(std::chrono::seconds idle) { keepalive_ = idle; }
     // Finds out soon whether a router is alive, even on an idle link.
     void hurry(base::Instant now);
+    // See Liveness::watch_streams_of().
+    void watch_streams_of(const Terminal& other) { liveness_.watch_streams_of(other.liveness_); }
 
     // Call it when this process was paused and could not hear the peer. The peer's silence until
     // now then doesn't count.

@@ -12,6 +12,14 @@ constexpr base::Duration tunnel_idle_timeout = std::chrono::minutes(5);
 constexpr base::Duration tunnel_hello_timeout = std::chrono::minutes(4);
 constexpr base::Duration tunnel_retry_delay = std::chrono::seconds(1);
 
+// The stream under a tunnel checks its path, so the tunnel proposes the rarest PINGs that there are.
+envelope::Hello tunnel_hello(const Options& options) {
+    constexpr std::uint64_t rarest_ms = 50'000;
+    envelope::Hello hello = our_hello(options);
+    hello.idle_ms = hello.idle_ms != 0 ? rarest_ms : 0;
+    return hello;
+}
+
 }  // namespace
 
 Neighbour& Tunnels::add(std::string machine, base::Instant now) {
@@ -67,7 +75,7 @@ TerminalId Tunnels::on_opened(LinkId id, Arrival arrival, base::Instant now) {
     }
     of_.limits.on_dialled(*connection);
     connection->neighbour = id;
-    connection->terminal.say_hello(our_hello(of_.options), now);
+    connection->terminal.say_hello(tunnel_hello(of_.options), now);
     of_.connections.list_for_write(*connection);
     return connection->terminal.id();
 }
@@ -99,7 +107,7 @@ void Tunnels::on_hello(Connection& connection, const envelope::Hello& hello, bas
             end(all.front(), "duplicate", "there are newer tunnels");
         }
         tunnel = &add(peer, now);
-        connection.terminal.say_hello(our_hello(of_.options), now);
+        connection.terminal.say_hello(tunnel_hello(of_.options), now);
     }
     tunnel->terminal = connection.terminal.id();
     tunnel->is_opening = false;

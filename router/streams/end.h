@@ -32,6 +32,9 @@ public:
     static constexpr base::Duration first_wait = std::chrono::milliseconds(300);
     static constexpr base::Duration longest_wait = std::chrono::seconds(2);
     static constexpr base::Duration idle = std::chrono::minutes(1);
+    // The opener asks earlier, and so spares the other end its question. It also comes before the
+    // idle PINGs of tunnels and second connections, and replaces them.
+    static constexpr base::Duration opener_idle = std::chrono::seconds(48);
     // A few bytes are acknowledged with the next message that goes back, or after this time. When
     // it has more than a few, the sender asks for an answer at once.
     static constexpr base::Duration answer_delay = std::chrono::milliseconds(20);
@@ -102,6 +105,7 @@ private:
     std::uint64_t number_;
     std::uint64_t other_ = 0;
     State state_;
+    bool is_opener_ = false;
     bool question_ = false;    // we have asked, and have heard nothing since
     bool other_done_ = false;  // the other end needs nothing more from us
     base::Bytes request_;      // only while opening

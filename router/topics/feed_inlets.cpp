@@ -7,8 +7,6 @@ namespace jetway::router::topics {
 namespace {
 
 constexpr base::Duration travel_time_max = std::chrono::milliseconds(500);
-// The other end may have given up during an outage, and a final value would wait until we ask.
-constexpr base::Duration feed_probe_interval = std::chrono::seconds(10);
 
 // The filter was checked before, and is often the topic itself.
 bool is_topic_of(std::string_view filter, std::string_view topic) {
@@ -132,15 +130,6 @@ FeedInlet& FeedInlets::to(const FeedKey& key) {
 void FeedInlets::apply_rules() {
     for (const auto& [key, inlet] : inlets_) {
         inlet->stream_.apply_rules();
-    }
-}
-
-void FeedInlets::review() {
-    for (const auto& [key, inlet] : inlets_) {
-        if (inlet->stream_.heard_at + feed_probe_interval <= context_.now) {
-            inlet->stream_.heard_at = context_.now;
-            inlet->cancel(0);
-        }
     }
 }
 

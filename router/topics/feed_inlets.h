@@ -54,7 +54,6 @@ public:
 
     FeedInlet& to(const FeedKey& key);
     void apply_rules();
-    void review();
 
 private:
     friend class FeedInlet;

@@ -13,7 +13,6 @@ constexpr std::size_t slice_bytes_min = std::size_t{2} << 10U;
 FeedStream::FeedStream(Context& context, Task& owner, FeedKey of,
                        std::function<void(const Record&)> on_record)
     : key(std::move(of)),
-      heard_at(context.now),
       context_(context),
       owner_(owner),
       on_record_(std::move(on_record)),
@@ -80,7 +79,6 @@ void FeedStream::on_opened() {
 }
 
 void FeedStream::on_bytes(base::ByteView bytes, const std::shared_ptr<base::Bytes>* /*owner*/) {
-    heard_at = context_.now;
     context_.schedule.has_news = true;
     context_.transport.note_use(key.peer, bytes.size());
     streams_.passed_on(stream_, bytes.size());

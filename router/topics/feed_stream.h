@@ -58,7 +58,6 @@ public:
     const FeedKey key;
     std::optional<base::Error> ended;
     std::optional<base::Instant> opened_at;
-    base::Instant heard_at;
 
 private:
     void on_opened() override;

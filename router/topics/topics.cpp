@@ -165,7 +165,6 @@ void Topics::turn() {
         schedule_.review_at = base::never;
         parts.publications.review();
         parts.sources.review();
-        parts.inlets.review();
         parts.subscriptions.review();
     }
     parts.subscriptions.begin_turn();

@@ -81,6 +81,40 @@ Topology star() {
     return Scenario::linked(4, {{0, 1}, {2, 1}, {3, 1}});
 }
 
+// A source at m1 and a subscriber at m2, whose only links lead to the hub m0. The topic is silent.
+struct QuietSites : Mesh {
+    explicit QuietSites(bool is_confined) : Mesh(network()) {
+        if (is_confined) {
+            world.host(2).certificate.claims.limits = {.offer = {}, .call = {"config"}};
+        }
+        for (HostId id = 0; id < world.hosts(); ++id) {
+            world.crash(id, false);
+            Host& host = world.host(id);
+            host.certificate.key = "key-" + host.name;
+            host.certificate.not_after = 86'400;
+            host.records.set_keys(HostRecords::keys_of(host.certificate, [] { return 1; }));
+            world.start(id, 2'000);
+        }
+        pass(seconds(10));
+        source = &publisher(1);
+        source->publish("config");
+        display = &viewer(2, {"config", true});
+        pass(seconds(200));
+        REQUIRE(shown() == 1);
+        REQUIRE(report(2).wants.at(0).is_protected == is_confined);
+    }
+    static Network network() {
+        Network made = sites_of({{1, false}, {2, false}});
+        made.options.keeps_members = true;
+        return made;
+    }
+    std::uint64_t shown() const { return display->shows("config", "m1"); }
+    std::size_t link_of(HostId site) { return world.topology().link_between(0, site); }
+
+    TopicClient* source = nullptr;
+    const Viewer* display = nullptr;
+};
+
 router::Options with_memory(std::size_t bytes) {
     router::Options options;
     options.topic_memory = bytes;
@@ -328,6 +362,52 @@ TEST_SUITE("sim.topics") {
         CHECK(display.got[1].number == 20);
         CHECK(display.got[1].missed.value_or(0) == 19 - display.got[0].number);
         CHECK(display.got[2].is_gone);
+    }
+
+    TEST_CASE("a silent subscription causes few frames") {
+        for (const bool is_confined : {false, true}) {
+            CAPTURE(is_confined);
+            QuietSites mesh(is_confined);
+            int frames = 0;
+            mesh.world.tap_links([&frames](const envelope::Frame&) { ++frames; });
+            mesh.pass(seconds(600));
+            CHECK(frames < 2 * 10 * 30);  // on each of the two links, 30 a minute
+        }
+    }
+
+    TEST_CASE("a quiet subscriber learns within 26 s that its source is dead or cut off") {
+        for (const bool is_confined : {false, true}) {
+            for (int delay = 0; delay < 48; delay += 5) {
+                for (const HostId site : {1U, 2U}) {
+                    CAPTURE(is_confined);
+                    CAPTURE(delay);
+                    CAPTURE(site);
+                    QuietSites mesh(is_confined);
+                    mesh.pass(seconds(delay));
+                    site == 1 ? mesh.world.crash(1, true)
+                              : mesh.world.stall(mesh.link_of(2), true, true);
+                    CHECK(mesh.reaches([&] { return mesh.shown() == 0; }, seconds(26)));
+                }
+            }
+        }
+    }
+
+    TEST_CASE("a value that was published in an outage reaches a quiet subscriber soon after it") {
+        for (const bool is_confined : {false, true}) {
+            for (const int outage : {2, 9, 14, 16, 18, 21, 27, 40, 70}) {
+                for (const HostId site : {1U, 2U}) {
+                    CAPTURE(is_confined);
+                    CAPTURE(outage);
+                    CAPTURE(site);
+                    QuietSites mesh(is_confined);
+                    mesh.world.stall(mesh.link_of(site), true, true);
+                    mesh.source->publish("config");
+                    mesh.pass(seconds(outage));
+                    mesh.world.mend(mesh.link_of(site));
+                    CHECK(mesh.reaches([&] { return mesh.shown() == 2; }, seconds(10)));
+                }
+            }
+        }
     }
 
     TEST_CASE("no key starves behind a thin line or a slow program") {

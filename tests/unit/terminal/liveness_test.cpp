@@ -66,6 +66,51 @@ TEST_SUITE("terminal.liveness") {
         CHECK(link.pings_in(seconds(2)) == 7);
     }
 
+    TEST_CASE("the first use of a link with rare PINGs sets no deadline in the past") {
+        Pinger link({.idle_interval = seconds(50)});
+        link.liveness.on_idle_proposal(50'000, true);
+        link.pings_in(seconds(100));
+        link.now += seconds(30);
+        SUBCASE("by an envelope") {
+            link.liveness.on_used(link.now);
+        }
+        SUBCASE("by a stream on its second connection") {
+            Liveness second(link.options, link.now);
+            second.on_streamed(link.now);
+            link.liveness.watch_streams_of(second);
+        }
+        CHECK(link.liveness.ping_at() == link.now);
+    }
+
+    TEST_CASE("a lone message of a stream costs one PING, and a run of them keeps the PINGs fast") {
+        Pinger link;
+        link.pings_in(seconds(10));
+        link.now += seconds(2);
+        link.liveness.on_streamed(link.now);
+        CHECK(link.liveness.ping_at() == link.now);
+        CHECK(link.pings_in(seconds(4)) == 1);
+        for (int i = 0; i < 10; ++i) {
+            link.liveness.on_streamed(link.now);
+            link.exchange(milliseconds(1));
+        }
+        link.liveness.on_streamed(link.now);
+        CHECK(link.pings_in(seconds(2)) == 6);
+    }
+
+    TEST_CASE("a link pings every 8 s while streams cross it, and rarely again afterwards") {
+        Pinger link({.idle_interval = seconds(50)});
+        link.liveness.on_idle_proposal(50'000, true);
+        link.pings_in(seconds(100));
+        link.liveness.on_streamed(link.now);
+        link.liveness.watch_streams_of(link.liveness);
+        CHECK(link.pings_in(seconds(65)) == 8);
+        Liveness unanswered = link.liveness;
+        unanswered.on_ping_sent(unanswered.ping_at());
+        CHECK(unanswered.dead_at() == link.now + seconds(15));
+        link.pings_in(seconds(30));
+        CHECK(link.pings_in(seconds(101)) == 2);
+    }
+
     TEST_CASE("a written `hello`, a short `dead_after` or a client keeps the PINGs fast") {
         Pinger written({.fixed = {.hello = true}});
         Pinger impatient({.dead_after = milliseconds(900)});

@@ -146,6 +146,15 @@ TEST_SUITE("streams") {
         CHECK(pair.a.streams().size() == 0);
     }
 
+    TEST_CASE("only one end of an idle stream asks") {
+        Pair pair;
+        pair.open();
+        pair.mesh.run(1s);
+        pair.mesh.sent.clear();
+        pair.mesh.run(10 * End::opener_idle + 1s);
+        CHECK(pair.mesh.sent.size() == 20);
+    }
+
     TEST_CASE("a machine that has restarted breaks its streams at once") {
         Pair pair;
         pair.open();
