@@ -319,8 +319,8 @@ TEST_SUITE("gossip.requests") {
         t.say(2, {}, {{"m", 9, 9}});
         t.wait(milliseconds(40));
         const auto tells = [](const std::vector<envelope::Announce>& sent, std::uint64_t number) {
-            return sent.size() == 1 &&
-                   sent[0].routes == std::vector<envelope::RouteEntry>{{"m", number, 2, 2}};
+            const std::vector<envelope::RouteEntry> routes{{"m", number, 2, 2}};
+            return sent.size() == 1 && sent[0].routes == routes;
         };
         for (const std::uint64_t number : {8U, 9U}) {
             t.say(1, {{"m", number, 1, 1}});
