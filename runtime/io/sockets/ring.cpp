@@ -14,9 +14,7 @@
 namespace jetway::io {
 namespace {
 
-constexpr std::size_t ring_bytes = RingMemory::header_bytes + (std::size_t{1} << 20U);
-constexpr std::size_t rings_max = 32;
-constexpr std::size_t files_left_free = 64;  // connections matter more than rings
+constexpr std::size_t ring_bytes = RingMemory::header_bytes + Ring::data_bytes;
 
 // A Unix socket takes a frame of a few bytes whole, or not at all.
 bool send_descriptors(int socket, base::ByteView frame, const std::array<int, 2>& descriptors) {

@@ -15,6 +15,10 @@ namespace jetway::io {
 
 class Ring {
 public:
+    static constexpr std::size_t data_bytes = std::size_t{1} << 20U;
+    static constexpr std::size_t rings_max = 32;
+    static constexpr std::size_t files_left_free = 64;  // connections matter more than rings
+
     using OnBell = void (*)(void* owner);
 
     // Writes `frame` to the socket, together with the peer's descriptors. Returns null, and has

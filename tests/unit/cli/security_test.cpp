@@ -17,6 +17,7 @@
 #include "router/services/catalog_shares.h"
 #include "router/streams/streams.h"
 #include "runtime/daemon/server.h"
+#include "runtime/io/sockets/ring.h"
 #include "tests/unit/root.h"
 
 namespace jetway::daemon {
@@ -79,6 +80,8 @@ std::map<std::string, std::string> limits() {
         {"DNS connections", count(NameServer::client_limit)},
         {"upstream queries", count(DnsForwarder::pending_max)},
         {"virtual IP", count(names::AddressBook::most)},
+        {"busy clients", count(io::Ring::rings_max) + " " + size(io::Ring::data_bytes) + " " +
+                             count(io::Ring::files_left_free)},
         {"file descriptors", count(kept_for_neighbours)},
         {"unfinished before HELLO",
          size(router::ConnectionLimits::most_before_hello) + " " + size(envelope::max_hello)},
