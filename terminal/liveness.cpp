@@ -20,8 +20,10 @@ constexpr int streams_slowdown = 4;
 // Reverse proxies commonly end a connection after 60 s of silence.
 constexpr base::Duration rare_interval_max = std::chrono::seconds(50);
 constexpr base::Duration rare_ping_lag = std::chrono::seconds(5);
-constexpr base::Duration watched_interval = std::chrono::seconds(8);
+constexpr base::Duration watched_interval = std::chrono::seconds(9);
 constexpr base::Duration watched_time = std::chrono::seconds(75);  // idle streams ask once a minute
+// A stream repeats an unanswered message after 300 ms. So a shorter exchange needs no PING.
+constexpr base::Duration lone_exchange_time = std::chrono::milliseconds(250);
 constexpr std::uint8_t ping_nil = 0xc0;
 constexpr std::uint8_t ping_value_max = 127;  // msgpack writes it as one byte
 
@@ -42,8 +44,12 @@ void Liveness::on_idle_proposal(std::uint64_t interval_ms, bool is_dialled) {
     is_dialled_ = is_dialled;
 }
 
+// A message that the watch might miss never counts as a lone exchange: its PING begins the watch.
 void Liveness::on_streamed(base::Instant now) {
-    streamed_since_ = now > streamed_at_ + in_use_time ? now : streamed_since_;
+    if (now > streamed_at_ + in_use_time) {
+        const bool is_watched = now < streamed_at_ + watched_time - watched_interval;
+        streamed_since_ = is_watched ? now : now - lone_exchange_time;
+    }
     streamed_at_ = now;
 }
 
@@ -59,10 +65,13 @@ base::Instant Liveness::rare_ping_at() const {
         return std::max(pinged_at_, last_heard_) + rare_interval_max +
                (is_dialled_ ? base::Duration{} : rare_ping_lag);
     }
+    const bool is_watched = pinged_at_ < watched_until_;
     const base::Duration interval =
-        pinged_at_ < watched_until_ ? std::min(rare_interval(), watched_interval) : rare_interval();
+        is_watched ? std::min(rare_interval(), watched_interval) : rare_interval();
     if (peer_pinged_at_ < pinged_at_ || 2 * interval > rare_interval_max) {
-        return pinged_at_ + interval;
+        // A tunnel is never watched, and the questions of its idle streams replace its PINGs.
+        return std::max(pinged_at_ + interval,
+                        is_watched ? pinged_at_ : streamed_at_ + watched_time);
     }
     const base::Duration lead = interval / (is_dialled_ ? 20 : 40);
     return std::min(peer_pinged_at_ - lead, pinged_at_ + interval) + interval;
@@ -120,9 +129,11 @@ base::Instant Liveness::ping_at() const {
         in_use = std::min({in_use, last_sent_ + options.hello,
                            pinged_at_ + std::max(in_use_measure_interval, options.hello)});
     }
+    const base::Duration run = streamed_at_ - streamed_since_;
     const base::Instant use_ends_at =
-        std::max(used_at_ + in_use_time,
-                 streamed_at_ + std::min(streamed_at_ - streamed_since_, in_use_time));
+        std::max(used_at_ + in_use_time, run < lone_exchange_time
+                                             ? base::Instant::min()
+                                             : streamed_at_ + std::min(run, in_use_time));
     // A deadline before the use began would look as if this process had been paused, and then all its
     // connections would get a PING.
     const base::Instant crossed_at =

@@ -99,7 +99,10 @@ void Peering::review(Connection& connection, base::Instant now) {
 
 void Peering::measure(Neighbour& neighbour, Connection& connection, base::Instant now) {
     if (Connection* carrier = of_.connections.find(neighbour.terminal)) {
-        carrier->terminal.watch_streams_of(connection.terminal);
+        carrier->terminal.watch_streams_of(carrier->terminal);
+        if (const Connection* second = of_.connections.find(neighbour.stream_terminal)) {
+            carrier->terminal.watch_streams_of(second->terminal);
+        }
         of_.connections.arm_if_earlier(*carrier);
     }
     const terminal::RoundTrip& round_trip = connection.terminal.round_trip();

@@ -128,7 +128,7 @@ base::Instant End::ask_at(base::Duration round_trip) const {
         // A way can be slower than the waits. But a measured time may contain an outage.
         return tried_at_ + std::max(wait_, std::min(2 * round_trip, 2 * longest_wait));
     }
-    return state_ == State::open ? heard_at_ + (is_opener_ ? opener_idle : idle) : base::never;
+    return state_ == State::open ? heard_at_ + (is_opener_ ? idle : idle + idle_lag) : base::never;
 }
 
 void End::ask(base::Instant now) {

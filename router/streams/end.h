@@ -32,9 +32,8 @@ public:
     static constexpr base::Duration first_wait = std::chrono::milliseconds(300);
     static constexpr base::Duration longest_wait = std::chrono::seconds(2);
     static constexpr base::Duration idle = std::chrono::minutes(1);
-    // The opener asks earlier, and so spares the other end its question. It also comes before the
-    // idle PINGs of tunnels and second connections, and replaces them.
-    static constexpr base::Duration opener_idle = std::chrono::seconds(48);
+    // The end that hasn't opened the stream waits so much longer, so that only one end asks.
+    static constexpr base::Duration idle_lag = std::chrono::seconds(5);
     // A few bytes are acknowledged with the next message that goes back, or after this time. When
     // it has more than a few, the sender asks for an answer at once.
     static constexpr base::Duration answer_delay = std::chrono::milliseconds(20);

@@ -82,13 +82,19 @@ TEST_SUITE("terminal.liveness") {
         CHECK(link.liveness.ping_at() == link.now);
     }
 
-    TEST_CASE("a lone message of a stream costs one PING, and a run of them keeps the PINGs fast") {
+    TEST_CASE("a stream's first message costs one PING, a lone one none, and a run of them many") {
         Pinger link;
         link.pings_in(seconds(10));
         link.now += seconds(2);
         link.liveness.on_streamed(link.now);
         CHECK(link.liveness.ping_at() == link.now);
         CHECK(link.pings_in(seconds(4)) == 1);
+        link.now += seconds(3);
+        link.liveness.on_streamed(link.now);
+        CHECK(link.liveness.ping_at() > link.now + seconds(1));
+        link.now += milliseconds(300);  // the stream has got no answer, and asks again
+        link.liveness.on_streamed(link.now);
+        CHECK(link.liveness.ping_at() == link.now);
         for (int i = 0; i < 10; ++i) {
             link.liveness.on_streamed(link.now);
             link.exchange(milliseconds(1));
@@ -97,13 +103,13 @@ TEST_SUITE("terminal.liveness") {
         CHECK(link.pings_in(seconds(2)) == 6);
     }
 
-    TEST_CASE("a link pings every 8 s while streams cross it, and rarely again afterwards") {
+    TEST_CASE("a link pings every 9 s while streams cross it, and rarely again afterwards") {
         Pinger link({.idle_interval = seconds(50)});
         link.liveness.on_idle_proposal(50'000, true);
         link.pings_in(seconds(100));
         link.liveness.on_streamed(link.now);
         link.liveness.watch_streams_of(link.liveness);
-        CHECK(link.pings_in(seconds(65)) == 8);
+        CHECK(link.pings_in(seconds(65)) == 7);
         Liveness unanswered = link.liveness;
         unanswered.on_ping_sent(unanswered.ping_at());
         CHECK(unanswered.dead_at() == link.now + seconds(15));

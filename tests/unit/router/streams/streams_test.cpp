@@ -151,7 +151,7 @@ TEST_SUITE("streams") {
         pair.open();
         pair.mesh.run(1s);
         pair.mesh.sent.clear();
-        pair.mesh.run(10 * End::opener_idle + 1s);
+        pair.mesh.run(10 * End::idle + 1s);
         CHECK(pair.mesh.sent.size() == 20);
     }
 
