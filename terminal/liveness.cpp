@@ -20,7 +20,7 @@ constexpr int streams_slowdown = 4;
 // Reverse proxies commonly end a connection after 60 s of silence.
 constexpr base::Duration rare_interval_max = std::chrono::seconds(50);
 constexpr base::Duration rare_ping_lag = std::chrono::seconds(5);
-constexpr base::Duration watched_interval = std::chrono::seconds(9);
+constexpr base::Duration watched_interval = std::chrono::seconds(10);
 constexpr base::Duration watched_time = std::chrono::seconds(75);  // idle streams ask once a minute
 // A stream repeats an unanswered message after 300 ms. So a shorter exchange needs no PING.
 constexpr base::Duration lone_exchange_time = std::chrono::milliseconds(250);

@@ -103,13 +103,13 @@ TEST_SUITE("terminal.liveness") {
         CHECK(link.pings_in(seconds(2)) == 6);
     }
 
-    TEST_CASE("a link pings every 9 s while streams cross it, and rarely again afterwards") {
+    TEST_CASE("a link pings every 10 s while streams cross it, and rarely again afterwards") {
         Pinger link({.idle_interval = seconds(50)});
         link.liveness.on_idle_proposal(50'000, true);
         link.pings_in(seconds(100));
         link.liveness.on_streamed(link.now);
         link.liveness.watch_streams_of(link.liveness);
-        CHECK(link.pings_in(seconds(65)) == 7);
+        CHECK(link.pings_in(seconds(65)) == 6);
         Liveness unanswered = link.liveness;
         unanswered.on_ping_sent(unanswered.ping_at());
         CHECK(unanswered.dead_at() == link.now + seconds(15));
