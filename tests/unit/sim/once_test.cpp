@@ -103,14 +103,15 @@ TEST_SUITE("sim.once") {
     TEST_CASE("the outcome of a lone message waits for no timer") {
         for (const HostId host : {0U, 1U}) {
             Shop shop(Scenario::linked(2, {{0, 1}}));
+            Program& sender = shop.serve(0, {}, "other");  // it has a Unix socket
             shop.serve(host);
-            for (int i = 0; i < 5; ++i) {
-                shop.send();
+            for (std::uint64_t number = 1; number <= 5; ++number) {
+                sender.send({.destination = "work", .number = number});
                 shop.pass(milliseconds(4));
-                CHECK(!shop.programs.front().has_unsettled());
+                CHECK(shop.calls[number].runs == 1);
+                CHECK(!sender.has_unsettled());
                 shop.pass(milliseconds(100));
             }
-            shop.check_all_ran_once();
         }
     }
 

@@ -147,7 +147,7 @@ class TopicCommands(TestCase):
             self.jetway("publish", "video", "--lines", stdin="".join(f"{n:<1100000}\n" for n in range(1, count)))
             while numbers[-1] != count - 1:
                 numbers.append(int(frames.readline()))
-        self.assertIsNone(subscriber.end())
+            self.assertIsNone(subscriber.end())  # without its reader, it would end by itself
         reported = [int(line.split()[2]) for line in subscriber.text().splitlines() if "missed" in line]
         self.assertEqual(sum(reported), count - len(numbers))
         self.assertEqual(numbers, sorted(set(numbers)))
