@@ -20,6 +20,7 @@ struct Outflow {
     Lane* lane = nullptr;
     std::string machine{};
     std::uint64_t incarnation = 0;  // of the router that knows the flow
+    TerminalId listener = 0;        // if set, it has only the copies of events for this program
     bool has_messages = true;       // requests and events never wait in their lane
     bool is_local = false;
     bool is_protected = false;

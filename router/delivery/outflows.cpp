@@ -29,6 +29,7 @@ constexpr std::size_t outflows_max = 131'072;
 constexpr FlowNumber flow_length_max = FlowNumber{1} << 31U;
 // Beyond this number, the last routers are told which flows they may forget.
 constexpr std::size_t quiet_outflows_max = 1'024;
+constexpr std::size_t event_burst_min = 256;                     // unsettled copies
 constexpr std::string_view probe_destination = "?jetway-probe";  // no program has this capability
 
 ParkedMessage parked_of(const Outflow& flow, const SentMessages::Copy& copy) {
@@ -79,13 +80,14 @@ bool is_whole(const StoredLane::Message& one) {
 // A busy flow goes on with a router that has taken it over. on_table_changed() cuts it otherwise.
 [[gnu::flatten]] Outflow* Outflows::current(std::string_view source, std::string_view destination,
                                             const MachineEntry& machine, bool is_protected,
-                                            bool is_message) {
+                                            bool is_message, TerminalId listener) {
     Lane* lane = lanes_.find(source, destination);
     if (lane == nullptr || bytes_ > bytes_max()) {
         return nullptr;
     }
     for (Outflow* flow : is_message ? lane->flows : lane->calls) {
-        if (!flow->is_closed && !flow->is_cut && base::is_same_text(flow->machine, machine.name) &&
+        if (flow->listener == listener && !flow->is_closed && !flow->is_cut &&
+            base::is_same_text(flow->machine, machine.name) &&
             (flow->is_protected == is_protected || flow->is_local) &&
             (flow->sent.empty() ? flow->incarnation == machine.incarnation() &&
                                       flow->received + 1 == flow->sent.next() &&
@@ -124,7 +126,8 @@ FlowId Outflows::new_id(const MachineEntry& machine) {
     return id;
 }
 
-Outflow* Outflows::open(const Transit& message, const MachineEntry& machine, base::Instant now) {
+Outflow* Outflows::open(const Transit& message, const MachineEntry& machine, base::Instant now,
+                        TerminalId listener) {
     const envelope::EnvelopeView& view = message.view;
     if (bytes_ > bytes_max()) {
         std::ranges::for_each(
@@ -135,8 +138,18 @@ Outflow* Outflows::open(const Transit& message, const MachineEntry& machine, bas
         drop_data(flow, flow.sent.next() - 1);
     }
     const bool is_message = message.sort == Sort::message;
-    if (Outflow* flow =
-            current(view.source, view.destination, machine, message.is_protected, is_message)) {
+    const auto flow_for = [&](TerminalId one) {
+        return current(view.source, view.destination, machine, message.is_protected, is_message,
+                       one);
+    };
+    if (Outflow* own = listener != 0 ? flow_for(listener) : nullptr) {
+        return own;
+    }
+    Outflow* const shared = flow_for(0);
+    const bool is_burst = shared != nullptr && shared->sent.size() >= event_burst_min &&
+                          flows_.size() < outflows_max / 2 && bytes_ <= bytes_max();
+    listener = is_burst ? listener : 0;
+    if (Outflow* flow = listener == 0 ? shared : nullptr) {
         // With nothing under way, a message to a departed service is a new call.
         if (!flow->sent.empty() || !flow->had_instance || !is_message ||
             !of_.availability.has_departed(envelope::split_address(view.destination).service)) {
@@ -149,6 +162,7 @@ Outflow* Outflows::open(const Transit& message, const MachineEntry& machine, bas
     }
     Outflow& flow = add(lanes_.find_or_add(view.source, view.destination), new_id(machine),
                         machine.name, is_message, now);
+    flow.listener = listener;
     flow.incarnation = machine.incarnation();
     flow.is_protected = message.is_protected;
     const ServiceEntry* service =

@@ -75,9 +75,12 @@ public:
 
     // The flow that takes the next message to that machine, if there is one. It changes nothing.
     Outflow* current(std::string_view source, std::string_view destination,
-                     const MachineEntry& machine, bool is_protected, bool is_message);
-    // The same, but it opens a flow. Returns nullptr if there is no room for the message.
-    Outflow* open(const Transit& message, const MachineEntry& machine, base::Instant now);
+                     const MachineEntry& machine, bool is_protected, bool is_message,
+                     TerminalId listener = 0);
+    // The same, but it opens a flow. Returns nullptr if there is no room for the message. In a burst
+    // of events, a `listener` gets its own flow, so that its copies have consecutive numbers.
+    Outflow* open(const Transit& message, const MachineEntry& machine, base::Instant now,
+                  TerminalId listener = 0);
     // True if current() would return this flow again, after it has kept a message.
     bool takes_more(const Outflow& flow) const {
         return bytes_ <= bytes_max() && flow.sent.next() < UINT32_MAX - 2;

@@ -250,7 +250,9 @@ bool Deliverer::drop_for_stalled(const Transit& transit, Connection& to,
             transit.sort == Sort::message || transit.delivery.report_to.stays_with_instance() ||
             (transit.sort == Sort::request && is_followed && service->policy->reruns > 0);
         if (has_backlog && needs_local_flow && !has_arrived_in_flow && to.forwarding.flows.is_on) {
-            local = of_.delivery.outflows().open(transit, of_.table().self(), now);
+            local =
+                of_.delivery.outflows().open(transit, of_.table().self(), now,
+                                             transit.sort == Sort::event ? to.terminal.id() : 0);
             if (local == nullptr) {
                 return of_.refuser.refuse(transit, Refusal::overloaded, Outflows::no_room, now);
             }

@@ -115,6 +115,28 @@ TEST_SUITE("sim.once") {
         }
     }
 
+    TEST_CASE("in a burst of events, each listener runs each once, and a killed one is reported") {
+        for (const bool kills : {false, true}) {
+            Shop shop(Scenario::linked(2, {{0, 1}}));
+            shop.serve(1);
+            shop.serve(1);
+            Program& slow = shop.serve(1, milliseconds(500));
+            for (int i = 0; i < 600; ++i) {
+                shop.send("work@**");
+            }
+            shop.pass(milliseconds(700));
+            if (kills) {
+                slow.kill();
+            }
+            shop.pass(minutes(1));
+            CHECK(!shop.programs.front().has_unsettled());
+            CHECK(shop.calls.at(600).runs == (kills ? 2 : 3));
+            for (const auto& [number, call] : shop.calls) {
+                CHECK((call.runs == 3 || (call.runs == 2 && call.outcomes == 1)));
+            }
+        }
+    }
+
     TEST_CASE("a client without a library gets one of an answer and its copy") {
         for (const bool is_original_first : {false, true}) {
             Scenario mesh(Scenario::linked(3, {{0, 1}, {0, 2}, {1, 2}}));
