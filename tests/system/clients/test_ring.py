@@ -134,7 +134,8 @@ class Rings(TestCase):
                 stack.callback(os.close, memory)
                 stack.callback(os.close, bell)
                 ring = stack.enter_context(mmap.mmap(memory, 0))
-                ring[:] = struct.pack("I", written) + chance.randbytes(4092) + b"\xff" + chance.randbytes(len(ring) - 4097)
+                ring[:] = chance.randbytes(len(ring))
+                ring[:4], ring[4096] = struct.pack("I", written), 0xFF  # the first frame is too long
                 os.write(bell, b"!")
                 with contextlib.suppress(ConnectionResetError):
                     while client.recv(65536):
