@@ -4,6 +4,7 @@ import fcntl
 import logging
 import os
 import random
+import shutil
 import struct
 import subprocess
 import threading
@@ -89,6 +90,8 @@ class OwnFileSystem(Outbox):
             self.router.kill()
             client.close(0)
             subprocess.run(["umount", self.disk], check=True)
+            # A mount namespace that another test has made meanwhile keeps the dead file system of that image alive.
+            self.image = shutil.copy(self.image, self.world.folder / f"image{cut}")
             self.mount()
             self.start()
         self.assertEqual([one for one in self.deliver() if one not in unsure], confirmed)
