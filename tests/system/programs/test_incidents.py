@@ -21,15 +21,15 @@ from tests.fixtures.programs.browser import WHY_NOT, Browser
 from jetway.blocking import Client, JetwayError  # isort: skip
 
 PROGRAM = """\
-import os, sys, time
+import os, sys, threading, time
 from jetway.blocking import Client, JetwayError
 router, name, seconds, ending, log = sys.argv[1:]
 log = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
 def handle(call):
     os.write(log, b"b")
-    while call.data == "hold":
-        time.sleep(1)
-    time.sleep(float(seconds))
+    if call.data == "hold":
+        threading.Event().wait()
+    time.sleep(float(seconds))  # the handler's work, whose time the views must show
     os.write(log, b"e")
     if ending != "ok":
         raise ValueError("no") if ending == "raise" else JetwayError(ending, "no")
