@@ -161,5 +161,35 @@ class Messages(WithLedger):
         self.assertEqual([[why for _, why in ledger.troubles(now)] for now in (150, 170)], [[], SILENT])
 
 
+class DurableMessages(unittest.TestCase):
+    def ledger(self, *calls, machine="depot", fault=POWER_LOSS):
+        """Each call is the time at which the shop has sent it, and the times at which the depot has run it."""
+        ledger = Ledger([Fault(fault, {machine}, 100, 100, 130, 131)])
+        for number, (sent_at, *times) in enumerate(calls):
+            runs = [{**run_at("depot", duplicate=at != times[0]), "at": at, "call_id": "a"} for at in times]
+            lines = [{"what": "begin"}, {"what": "end"}, *runs]
+            ledger.add({"call": f"reading-shop-{number}", "at": sent_at, **line} for line in lines)
+        return ledger
+
+    def troubles(self, *calls, **how):
+        ledger = self.ledger(*calls, **how)
+        return [why for _, why in (*ledger.troubles(), *ledger.durable_troubles())]
+
+    def test_a_confirmed_message_must_outlast_its_senders_power_loss(self):
+        self.assertEqual(self.troubles((99,), machine="shop"), ["no worker has run it"])
+        self.assertEqual(self.troubles((99, 140), machine="shop"), [])
+        self.assertRegex(self.ledger((98, 99), (99, 140), (141, 142), machine="shop").durable_figure(), "^1 of 3 ")
+
+    def test_only_a_receivers_power_loss_excuses_a_second_run(self):
+        again = ["it has run again, although its receiver has not lost power"]
+        self.assertEqual(self.troubles((98, 99, 140)), [])
+        self.assertEqual(self.troubles((98, 99, 140), machine="shop"), again)
+        self.assertEqual(self.troubles((98, 99, 140), fault=KILL), again)
+        self.assertEqual(self.troubles((135, 136, 140)), again)
+
+    def test_a_queue_must_keep_its_order(self):
+        self.assertEqual(self.troubles((98, 141), (99, 140)), ["it has run after a later message"])
+
+
 if __name__ == "__main__":
     unittest.main()

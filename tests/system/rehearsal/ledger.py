@@ -6,14 +6,16 @@ import enum
 import math
 from collections.abc import Iterable, Iterator
 
+from tests.system.rehearsal import outboxes
 from tests.system.rehearsal.layout import CALLERS, SERVERS, SLOTS
+from tests.system.rehearsal.outboxes import DURABLE
 from tests.system.rehearsal.predictions import POWER_LOSS, TRANSIT_SECONDS, Failure, Fault, predicts
 
 # What README.md calls each kind. A request to a server with slots is a connection of its own.
 KINDS = {"request": "request", "protected": "request", "forbidden": "request", "job": "job", "stream": "streamed call",
          "message": "message", "hairpin": "message", "staged": "message", "event": "event", "topic": "event",
          "http": "HTTP", "sql": "TCP", "training": "job with reruns", "batch": "job with reruns", "map": "map",
-         "completion": "TCP"}
+         "completion": "TCP", **dict.fromkeys(DURABLE, "durable message")}
 HAIRPINS, RUN_BY_AGENTS = {"hairpin", "staged", "batch"}, {"training", "batch", "map", "completion"}
 BROADCASTS = {"event", "topic"}
 MESSAGES = {"message", *HAIRPINS}  # each is handled, or reported to its sender
@@ -131,7 +133,8 @@ class Call:
     def may_still_succeed(self, now: float) -> bool:
         if self.ended is not None and self.kind in MESSAGES:
             return not self.is_reported and now < self.report_due
-        return not self.error and now < self.began + (OUTCOME_SECONDS_MAX if self.ended is None else 30)
+        is_patient = self.ended is None or self.kind in DURABLE
+        return not self.error and now < self.began + (OUTCOME_SECONDS_MAX if is_patient else 30)
 
 
 class Ledger:
@@ -192,6 +195,15 @@ class Ledger:
         for call in self._calls.values():
             if call.kind == "sql" and rows[call.name] != 1 and not any(call.failures()):
                 yield call, f"its commit has left {rows[call.name]} rows"
+
+    def durable_troubles(self) -> Iterator[tuple[Call, str]]:
+        """`troubles` has those that were confirmed, and have never run."""
+        return outboxes.troubles(self._messages(DURABLE), self._faults)
+
+    def durable_figure(self) -> str:
+        calls = self._messages(DURABLE)
+        return (f"{outboxes.survivors(calls, self._faults)} of {len(calls)} durable messages "
+                "have outlasted a power loss of their sender")
 
     def kinds_without_success(self, since: float = 0, until: float = math.inf) -> list[str]:
         return sorted(set(KINDS) - {call.kind for call in self._calls.values()

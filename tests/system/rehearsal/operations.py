@@ -13,10 +13,11 @@ from tests.system.rehearsal.production import until
 
 GATEWAYS = [*SERVERS, "rented"]  # the first machine of a site has its gateway's number
 PAUSE_SECONDS_MAX = 19  # after a longer pause, systemd's watchdog may kill the router
+BACKLOG_MIN = 150  # durable messages, which take about 15 s to send
 NAMES = [*(f"restart:{name}" for name in RESTARTING), "apply", "join-and-revoke", "stop-hub", "unplug-public-machine",
          "cut-link", "unplug-site", "kill-router", "power-loss", "pause", "lose-packets", "forget-connections",
          "step-clock", "both-public-off", "kill-agent", "lose-farm", "replace-agents", "check-confinement",
-         "check-broken-worker", "lose-issuer"]
+         "check-broken-worker", "lose-issuer", "black-out-site"]
 PROMOTION = "promote-standby"
 UPGRADES = [f"upgrade:{name}" for name in MEMBERS]
 NEW_LIBRARY = "upgrade-programs"
@@ -168,6 +169,19 @@ class Operations:
     def power_loss(self, name: str | None = None) -> str:
         with self._without_power(name := name or self._draw.choice(RESTARTING)):
             return f"{name} {self._outage()}"
+
+    def black_out_site(self) -> str:
+        """The town loses its uplink, so durable messages wait in both directions. It then loses power, and boots
+        before the uplink is back."""
+        def waiting() -> int:
+            return self._mesh.ask("shop", "outbox").get("waiting", 0)
+        with self._unplugged("depot"):
+            self._has_struck()
+            until(lambda: waiting() >= BACKLOG_MIN, 60, "a backlog of durable messages", every=0.5)
+            with self._without_power("shop"), self._without_power("depot"):
+                lasted = self._outage()
+            until(lambda: waiting() >= BACKLOG_MIN, 30, "the same backlog after the boot", every=0.2)
+        return lasted
 
     def pause(self, name: str | None = None) -> str:
         name = name or self._draw.choice([*MEMBERS, "rented"])

@@ -16,7 +16,7 @@ from tests.system.rehearsal.layout import CALLERS, MEMBERS, PUBLIC, RESTARTING, 
 PROGRAMS = {f"/root/{path}": pathlib.Path(__file__).with_name(path.rpartition("/")[2]).read_text()
             for path in ("programs.py",
                          *(f"tests/system/rehearsal/{name}.py" for name in ("journal", "maps", "models")))}
-FARM_LOADS = ["farm", "maps", "completions", "stages", "publisher"]
+FARM_LOADS = ["farm", "maps", "completions", "stages", "publisher", "durable"]
 WAIT_FOR_FARM = [*FARM_LOADS, "viewer"]
 PACKAGES = {**dict.fromkeys(SERVERS, ["postgresql"]),
             **dict.fromkeys(CALLERS, ["python3-psycopg2", "haproxy", "systemd-resolved"])}
@@ -27,6 +27,7 @@ access:
   db: {{call: [app, shop], offer: [store, depot]}}
   vault: {{call: [app, shop{more_callers}], offer: [store, depot]}}
   digest: {{call: [app, shop], offer: [store, depot]}}
+  archive: {{call: [app, shop], offer: [store, depot]}}
   render: {{offer: [store, depot]}}
 {farm_rule}
 {seeds}
@@ -233,7 +234,7 @@ class Production:
     def await_whole(self):
         """Waits until the callers see every instance up, and each site has a link to both public machines."""
         wanted = {(service, name) for name in SERVERS
-                  for service in ("open", "vault", "render", "stage", "digest", "db", "web", "api")}
+                  for service in ("open", "vault", "render", "stage", "archive", "digest", "db", "web", "api")}
         wanted |= {(service, name) for name in CALLERS for service in ("sink", "news")}
 
         def missing():

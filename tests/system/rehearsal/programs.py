@@ -24,6 +24,7 @@ from tests.system.rehearsal import maps, models
 from tests.system.rehearsal.journal import MACHINE, expect, note
 
 SINK = "sink@shop" if MACHINE == "app" else "sink@app"
+FAR_ARCHIVE = "archive@depot" if MACHINE == "app" else "archive@store"
 TIMEOUT = 40
 FARM_TIMEOUT = 280  # outlasts several faults in a row
 FLUSH_TIMEOUT = 120
@@ -82,6 +83,9 @@ def worker():
         time.sleep(STAGE_SECONDS)
         return 2 * call
 
+    def archive(envelope):
+        note_run(envelope, envelope.data, call_id=envelope.call_id)
+
     def digest(envelope):
         note_run(envelope, envelope.data)
         for part in envelope.parts:
@@ -92,6 +96,7 @@ def worker():
             client.serve(name, double)
         client.serve("render", render, concurrency=3)
         client.serve("stage", stage)
+        client.serve("archive", archive)
         client.serve("digest", digest, concurrency=8)
         client.run()
 
@@ -202,6 +207,12 @@ class Caller:
         self.client.send("stage", [call, PART[:20_000]], reply_to=SINK, id=call)
         if next(self._staged) % BURST == 0:
             self.ended.wait(BURST_PAUSE)
+
+    def reading(self, call: str) -> None:
+        self.client.send(FAR_ARCHIVE, call, durable=True)
+
+    def record(self, call: str) -> None:
+        self.client.send("archive", call, durable=True)
 
     def topic(self, call: str) -> None:
         self.client.publish(f"readings/{MACHINE}", call)
@@ -318,6 +329,7 @@ ROLES = {
     "farm": lambda: Caller().keep_sending(training=1, batch=2),
     "maps": mapper,
     "stages": lambda: Caller().keep_sending(staged=0.005),
+    "durable": lambda: Caller().keep_calling(reading=0.1, record=0.2),
     "publisher": publisher,
     "viewer": viewer,
     "completions": lambda: Caller().keep_calling(completion=1, completion_=1, completion__=4, completion___=8),

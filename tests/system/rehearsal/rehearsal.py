@@ -133,9 +133,10 @@ def rehearse(stack, seconds, seed, only=(), outage_seconds_max=None, packages=No
     print(f"\n{len(report.operations) - 1} operations in {minutes:.1f} minutes, with certificates of {lifetime} s")
     print_table(ledger.table())
     print_table(ledger.fate_table())
-    print("", *(figure for figure, _ in ledger.farm_figures()), sep="\n")
+    print("", *(figure for figure, _ in ledger.farm_figures()), ledger.durable_figure(), sep="\n")
     print_table(growth.table(watched_minutes))
-    troubles += [*report.describe([*ledger.troubles(), *ledger.lost_commits(mesh.stored_rows())]),
+    troubles += [*report.describe([*ledger.troubles(), *ledger.durable_troubles(),
+                                   *ledger.lost_commits(mesh.stored_rows())]),
                  *(f"no call of the kind {kind} has succeeded" for kind in ledger.kinds_without_success()),
                  *(f"no call of the kind {kind} was sent after the upgrade" for kind in ledger.kinds_not_sent()),
                  *(f"no call of the kind {kind} has succeeded without the hub"
