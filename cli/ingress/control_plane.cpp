@@ -4,6 +4,7 @@
 #include <CLI/CLI.hpp>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "base/listen_address.h"
 #include "cli/output.h"
@@ -19,6 +20,7 @@ struct PlaneOptions {
     std::string file;
     std::string listen = "ws://127.0.0.1:8900";
     io::TlsFiles tls;
+    std::vector<std::string> trusted_users;
 };
 
 int run_plane(const PlaneOptions& options) {
@@ -46,7 +48,10 @@ int run_plane(const PlaneOptions& options) {
     io::Loop loop;
     const QueuedOutput output(loop);
     const base::Result<void> ran = ingress::run_control_plane(
-        loop, {options.file, options.listen, *address, std::move(tls)}, {print, complain, fail});
+        loop,
+        {options.file, options.listen, *address, tls, tls ? options.tls.certificate : "",
+         options.trusted_users},
+        {print, complain, fail});
     if (ran) {
         return exit_yes;
     }
@@ -75,6 +80,10 @@ void add_control_plane(CLI::App& verb, Context& context) {
     verb.add_option("--cert", options->tls.certificate, "the server certificate")
         ->type_name("FILE");
     verb.add_option("--key", options->tls.key, "its key")->type_name("FILE");
+    verb.add_option("--trusted-user", options->trusted_users,
+                    "for ws://: a further user who may connect, or * for all")
+        ->type_name("USER")
+        ->allow_extra_args(false);
     verb.callback([options, &context] { context.exit_code = run_plane(*options); });
 }
 

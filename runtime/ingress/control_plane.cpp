@@ -8,12 +8,12 @@
 #include <string>
 
 #include "config/yaml.h"
-#include "envelope/claims.h"
 #include "envelope/json.h"
 #include "faces/console/fields.h"
 #include "faces/console/text.h"
 #include "faces/ingress/routing.h"
 #include "runtime/ingress/file_watch.h"
+#include "runtime/ingress/plane_gate.h"
 #include "runtime/ingress/plane_link.h"
 #include "runtime/io/lookup/lookup.h"
 #include "runtime/io/loop/signals.h"
@@ -32,6 +32,7 @@ public:
           output_(output),
           tls_(options.tls),
           file_(options.file, output),
+          gate_(options.certificate, options.trusted_users, output),
           signals_(loop_, {SIGINT, SIGTERM}, [this](int) { loop_.stop(); }),
           look_(loop_, [this] { look(); }),
           reaper_(loop_, [this] { ended_.clear(); }) {}
@@ -66,13 +67,29 @@ public:
 private:
     struct Ingress {
         std::string name;
+        std::optional<io::Certificate> certificate;
         std::unique_ptr<transport::TextSocket> socket;
     };
+
+    void end_revoked() {
+        if (!gate_.refresh()) {
+            return;
+        }
+        std::erase_if(all_, [this](const auto& entry) {
+            const std::optional<io::Certificate>& peer = entry.second.certificate;
+            const std::optional<std::string> why = peer ? gate_.why_not(*peer) : std::nullopt;
+            if (why) {
+                output_.complain(*why);
+            }
+            return why.has_value();
+        });
+    }
 
     // Sends new rules to everybody. Rules with a mistake go to nobody.
     void look() {
         constexpr base::Duration between_looks = std::chrono::seconds(1);
         look_.set(loop_.now() + between_looks);
+        end_revoked();
         const std::optional<std::string> text = file_.read_if_changed();
         if (!text) {
             return;
@@ -93,11 +110,14 @@ private:
     }
 
     void add(std::unique_ptr<io::Stream> stream) {
-        if (const io::Certificate* peer = stream->peer_certificate();
-            peer != nullptr && envelope::read_claims(peer->uris).limits) {
-            return output_.complain(peer->subject() + " is confined, so it gets no rules");
+        end_revoked();
+        if (const std::optional<std::string> why = gate_.why_not(*stream)) {
+            return output_.complain(*why);
         }
         const std::uint64_t number = ++last_;
+        if (const io::Certificate* peer = stream->peer_certificate()) {
+            all_[number].certificate = *peer;
+        }
         all_[number].socket = std::make_unique<transport::TextSocket>(
             loop_, std::move(stream),
             http::UpgradeServer::Policy{.path = "/",
@@ -146,6 +166,7 @@ private:
     std::shared_ptr<const io::TlsContext> tls_;
     transport::Admission admission_;
     FileWatch file_;
+    PlaneGate gate_;
     std::string rules_;  // the last good ones
     std::uint64_t last_ = 0;
     std::map<std::uint64_t, Ingress> all_;

@@ -3,6 +3,7 @@
 
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "base/address.h"
 #include "runtime/ingress/output.h"
@@ -16,6 +17,8 @@ struct PlaneOptions {
     std::string listen;  // as the user wrote it
     base::Address address;
     std::shared_ptr<const io::TlsContext> tls;  // for wss://
+    std::string certificate;                    // its path
+    std::vector<std::string> trusted_users;     // for ws://
 };
 
 // Runs until SIGINT or SIGTERM. The error `invalid` is for a file whose problems `output` has got.

@@ -15,6 +15,7 @@ from tests.fixtures.peers import visitors
 
 HUB, TOKEN, OTHER = "10.77.0.1", "a-long-and-secret-word", 60002
 PROGRAMS, DEBUG, NINEP, ADMIN = 7100, 7101, 7102, 7130
+PLANE, ROUTING = 8900, "routes: [{host: blog.example, to: 'http://127.0.0.1:3002'}]\n"
 VISITS = {PROGRAMS: visitors.program, DEBUG: visitors.debug, NINEP: visitors.ninep, ADMIN: visitors.http("/metrics")}
 LISTENERS = """\
     terminals:
@@ -72,6 +73,24 @@ class OtherHosts(TestCase):
         self.at_hub("revoke", "laptop")
         self.assertTrue(all(map(visitors.is_ended, connections)))
         self.assertEqual(self.gets_in(laptop), set())
+
+    def test_a_control_plane_serves_a_member_until_it_is_revoked(self):
+        laptop, kiosk = self.member("laptop"), self.member("kiosk", "--call", "*")
+        own = self.mesh.file("hub").parent / "state/certs"
+        plane = self.world.process("plane", *self.net.inside("hub"), BINARY, "control-plane",
+                                   self.world.write("routing.yml", ROUTING), "--listen", f"wss://0.0.0.0:{PLANE}",
+                                   "--ca", own / "ca.pem", "--cert", own / "hub.pem", "--key", own / "hub.key")
+        until(lambda: "listening" in plane.text(), what="the control plane")
+
+        def gets_in(certificate):
+            with contextlib.suppress(ConnectionError, ssl.SSLError):
+                return visitors.ingress(self.dial(PLANE, certificate))
+            return False
+        self.assertTrue(visitors.ingress(connection := self.dial(PLANE, laptop)))
+        self.assertFalse(gets_in(kiosk))
+        self.at_hub("revoke", "laptop")
+        self.assertTrue(visitors.is_ended(connection))
+        self.assertFalse(gets_in(laptop))
 
     def test_only_the_token_lets_another_host_change_the_router(self):
         laptop = self.member("laptop")
@@ -202,6 +221,16 @@ class OtherAccounts(JoinedMesh):
             self.assertEqual(bool(self.visit((host, int(port)), health)), bool(options))
             agent.signal(signal.SIGTERM)
             self.assertIsNone(agent.end())
+
+    def test_a_control_plane_on_loopback_serves_only_trusted_users(self):
+        for options in (), ("--trusted-user", OTHER):
+            host, port = self.free_address().split(":")
+            plane = self.world.process("plane", BINARY, "control-plane", self.world.write("routing.yml", ROUTING),
+                                       "--listen", f"ws://{host}:{port}", *options)
+            until(lambda process=plane: "listening" in process.text(), what="the control plane")
+            self.assertTrue(visitors.ingress(self.enterContext(visitors.dial((host, int(port))))))
+            self.assertEqual(bool(self.visit((host, int(port)), visitors.ingress)), bool(options))
+            self.assertIsNone(plane.end())
 
     def test_a_web_page_cannot_post_lines_to_a_debug_terminal(self):
         host, port = self.free_address().split(":")
