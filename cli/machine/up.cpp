@@ -17,6 +17,7 @@
 #include "cli/queued_output.h"
 #include "cli/verbs.h"
 #include "faces/console/table.h"
+#include "runtime/daemon/state_folders.h"
 #include "runtime/io/files/file.h"
 #include "runtime/io/loop/signals.h"
 #include "runtime/io/processes/claim.h"
@@ -49,6 +50,8 @@ std::vector<RouterGroup::Member> members_of(const config::Deployment& deployment
                                             const UpOptions& options, bool json) {
     const std::string directory =
         absolute(options.sockets.empty() ? default_directory() : options.sockets);
+    // Durable messages outlast this command. No machine has this name, so `jetway run` never sends them.
+    const std::string outboxes = daemon::default_state(options.file, "@up");
     std::vector<RouterGroup::Member> members;
     for (const config::MachineConfig& machine : deployment.machines) {
         const bool as_the_file_says = options.sockets.empty() && machine.socket.has_value();
@@ -61,7 +64,8 @@ std::vector<RouterGroup::Member> members_of(const config::Deployment& deployment
                            {"/proc/self/exe", "run", options.file, "--machine", machine.name,
                             "--map-loopback=" + std::to_string(options.range), "--socket", socket,
                             "--parent", std::to_string(::getpid()), "--log-format",
-                            json ? "json" : "text", "--log-level", options.log_level}});
+                            json ? "json" : "text", "--log-level", options.log_level, "--outbox",
+                            outboxes}});
     }
     return members;
 }
@@ -132,7 +136,7 @@ public:
           group_(runtime_, json, colour) {}
 
     int run(const std::string& page) {
-        // The routers' secret and their default state last as long as this command.
+        // The routers' secret and their overrides last as long as this command.
         const base::Result<std::string> state = scratch_.make("state");
         if (!state) {
             return fail("up", state.error());

@@ -271,6 +271,7 @@ int run(const RunOptions& options) {
     wanted.machine = *loaded;
     wanted.socket = *socket;
     wanted.file = options.file;
+    wanted.outbox = options.outbox;
     wanted.folder = std::filesystem::path(options.file).parent_path().string();
     wanted.insecure = options.insecure;
     wanted.admin = true;

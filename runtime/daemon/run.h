@@ -37,6 +37,7 @@ struct RunOptions {
     unsigned map_loopback = 0;   // uses addresses in 127.N.0.0/16, as `jetway up` does; 0: no
     std::string log_format = "auto";  // text, json, or auto: text on a terminal, otherwise JSON
     std::string log_level = "info";
+    std::string outbox{};  // the outbox's folder if the file has no `state`; empty: the default
     pid_t parent = 0;  // if it isn't 0, the router ends with this process, which has started it
     // It is called when the router has started.
     std::function<std::shared_ptr<Companion>(io::Loop&, Server&)> companion{};

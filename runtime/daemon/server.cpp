@@ -250,7 +250,7 @@ base::Result<std::unique_ptr<Server>> Server::start(io::Loop& loop, Options opti
     if (!server->options_.socket.empty()) {
         server->expect_services();
     }
-    server->outbox_disk_.open(machine, server->options_.folder);
+    server->outbox_disk_.open(machine, server->options_.folder, server->options_.outbox);
     server->carriers_.turn();
     return server;
 }

@@ -57,6 +57,7 @@ public:
         std::map<std::string, std::string> agent{};          // see ProcessFigures
         std::string
             file{};  // of the deployment: the default of `state` belongs to it, or else to `socket`
+        std::string outbox{};  // see RunOptions
     };
 
     // Opens all listeners or none, but those whose address is not there yet follow later.

@@ -153,9 +153,12 @@ OutboxDisk::~OutboxDisk() {
     }
 }
 
-void OutboxDisk::open(const config::MachineConfig& machine, const std::string& folder) {
+void OutboxDisk::open(const config::MachineConfig& machine, const std::string& folder,
+                      const std::string& own_folder) {
     const std::string name = machine.name + ".outbox";
-    const StateFolders state = state_folders(machine, folder);
+    const StateFolders state = machine.state.empty() && !own_folder.empty()
+                                   ? StateFolders(own_folder)
+                                   : state_folders(machine, folder);
     std::vector<std::string> paths = state.existing(name);
     std::ranges::copy(StateFolders(machine.default_state).existing(name),
                       std::back_inserter(paths));

@@ -20,7 +20,9 @@ public:
     OutboxDisk& operator=(const OutboxDisk&) = delete;
 
     // A file that an earlier router has left is used where it is, so that its messages are not forgotten.
-    void open(const config::MachineConfig& machine, const std::string& folder);
+    // Unless `own_folder` is empty, it takes the place of the default of `state`.
+    void open(const config::MachineConfig& machine, const std::string& folder,
+              const std::string& own_folder);
     void start(router::outbox::DiskJob job);
 
 private:

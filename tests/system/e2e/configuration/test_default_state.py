@@ -1,5 +1,7 @@
 """Without `state`, a router keeps its state in a folder that belongs to its file: docs/deployment.md."""
 
+import json
+
 from tests.fixtures.harness import BINARY, TestCase, needs_topology, run_jetway, until
 
 TEXT = "machines: {a: {admin: {listen: []}}}\n"
@@ -36,3 +38,15 @@ class DefaultState(TestCase):
             self.assertEqual(len(list(temporary.rglob("a.decisions.json"))), 1)
             self.assertIsNone(up.end())
             self.assertEqual(list(temporary.iterdir()), [])
+
+    def test_a_durable_message_outlasts_up_and_stays_out_of_the_real_router(self):
+        def waiting(socket):
+            until(lambda: run_jetway("status", socket=socket).returncode == 0, 30, "the router")
+            return json.loads(run_jetway("outbox", "--json", socket=socket).stdout)["waiting"]
+        file, socket = self.world.write("one.yml", TEXT), self.world.folder / "a.sock"
+        for earlier in range(2):
+            up = self.world.process("up", BINARY, "up", file, "--sockets", self.world.folder)
+            until(lambda: run_jetway("send", "store", "row", "--durable", socket=socket).returncode == 0, 30, "a send")
+            self.assertEqual(waiting(socket), earlier + 1)
+            self.assertIsNone(up.end())
+        self.assertEqual(waiting(self.world.router(file, "a").ready().socket), 0)
