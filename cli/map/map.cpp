@@ -52,19 +52,15 @@ int run_map_calls(const MapOptions& options, MapInputs& inputs, client::Client& 
         ::poll(&output, 1, 0) > 0 ? void(exit_code = exit_by_signal + SIGPIPE)
                                   : void(failure = {"failed", "can't write to standard output"});
     }
-    // A script may move inputs and outputs on purpose.
-    const auto warn_or_fail = [&](const std::string& what) {
-        options.is_strict ? void(failure = {"failed", what}) : report.remark("warning: " + what);
-    };
     if (exit_code == exit_yes && !failure && is_replaced_folder(out, options.out)) {
-        warn_or_fail(
-            options.out +
-            " was moved, removed or unmounted meanwhile, so it lacks any outputs from before "
-            "then: the same command makes those again");
+        failure = {"failed", options.out +
+                                 " was moved, removed or unmounted meanwhile, so it lacks any "
+                                 "outputs from before then: the same command makes those again"};
     }
     if (exit_code == exit_yes && !failure && inputs.vanished() > 0) {
-        warn_or_fail(console::format_plural(inputs.vanished(), "input") +
-                     " disappeared without an output: was a folder moved or unmounted?");
+        failure = {"failed",
+                   console::format_plural(inputs.vanished(), "input") +
+                       " disappeared without an output: was a folder moved or unmounted?"};
     }
     if (failure) {
         report.remark(failure->detail);
@@ -182,8 +178,9 @@ void add_map(CLI::App& verb, Context& context) {
         ->needs(out);
     verb.add_flag("--newline", options->keeps_newline,
                   "give a library's handler each line with a newline, as a command gets it");
+    verb.add_flag("--strip-bom")->group("");  // a byte order mark is always removed
     verb.add_flag("--strict", options->is_strict,
-                  "fail if inputs disappear, if --out is replaced, or if the lines are UTF-16");
+                  "refuse lines in UTF-16, and keep no output of an input that keeps changing");
     add_headers(verb, options->headers);
     verb.add_flag("--json", options->json, "print a line of JSON for each input");
     add_router_options(verb, *router);

@@ -333,7 +333,8 @@ void MapCall::store(base::ByteView bytes, bool is_last) {
         output_ = std::make_shared<OutputFile>(
             task->input.output,
             OutputFile::Options{stamp_, caller_.options.has_folder_outputs,
-                                !io::is_missing(task->input.output), input_.file, input_inode_});
+                                !io::is_missing(task->input.output), input_.file, input_inode_,
+                                caller_.options.service});
     }
     if (const base::Result<void> written = output_->write(bytes); !written) {
         return on_unwritable(written.error());

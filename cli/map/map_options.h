@@ -22,7 +22,7 @@ struct MapOptions {
     bool has_folder_outputs = false;
     bool updates = false;        // also outputs without a stamp
     bool keeps_newline = false;  // also for handlers
-    bool is_strict = false;      // what would be a warning about inputs or `--out` is a failure
+    bool is_strict = false;      // no UTF-16, and no output for an input that keeps changing
     bool json = false;
 
     // Otherwise the inputs are the lines of standard input.

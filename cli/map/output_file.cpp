@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "cli/map/disk.h"
+#include "envelope/address.h"
 #include "envelope/digest.h"
 #include "runtime/io/files/file.h"
 #include "runtime/io/processes/process.h"
@@ -20,6 +21,7 @@ namespace {
 
 constexpr const char* stamp_attribute = "user.jetway.input";
 constexpr const char* content_attribute = "user.jetway.content";
+constexpr const char* service_attribute = "user.jetway.service";
 
 base::Result<void> disk_result(int returned) {
     return returned >= 0 ? base::Result<void>() : last_disk_error();
@@ -91,7 +93,9 @@ bool has_stamp(const std::string& output) {
 
 bool is_outdated(const MapInput& input, const MapOptions& options) {
     if (const std::string stamp = attribute_of(input.output, stamp_attribute); !stamp.empty()) {
+        const std::string maker = attribute_of(input.output, service_attribute);
         return stamp != stamp_of(input, options) ||
+               (!maker.empty() && maker != envelope::split_address(options.service).service) ||
                (options.has_files() && has_other_content(input));
     }
     std::error_code ignored;
@@ -100,6 +104,8 @@ bool is_outdated(const MapInput& input, const MapOptions& options) {
 }
 
 void OutputFile::set_stamp(int output) const {
+    const std::string_view service = envelope::split_address(options_.service).service;
+    ::fsetxattr(output, service_attribute, service.data(), service.size(), 0);
     if (::fsetxattr(output, stamp_attribute, options_.stamp.data(), options_.stamp.size(), 0) ==
             0 &&
         options_.input) {

@@ -3,6 +3,7 @@
 // Its *stamp* says what it was made from. That is the extended attribute `user.jetway.input`, so
 // that `--out` has nothing but outputs. Another file can have the same size and time, so
 // `user.jetway.content` has the input's hash. The input is read again only if its inode has changed.
+// `user.jetway.service` names the service that has made it.
 #pragma once
 
 #include <memory>
@@ -31,6 +32,7 @@ public:
         bool replaces = false;
         std::shared_ptr<io::Descriptor> input{};  // null for a line
         std::string input_inode{};                // when the input was opened
+        std::string service{};                    // as the map has addressed it
     };
 
     OutputFile(std::string path, Options options)

@@ -7,7 +7,7 @@ import unittest
 from tests.system.e2e.agents.test_agent import needs_namespaces
 from tests.system.e2e.configuration.test_durability import STRACE, needs_strace
 from tests.system.e2e.jobs.test_map import COPY, FileMesh
-from tests.fixtures.harness import until
+from tests.fixtures.harness import BINARY, until
 
 WITH_UTF16 = ["sh", "-c", 'printf a | iconv -t UTF-16 | "$@"', "-"]
 
@@ -42,6 +42,15 @@ class Outputs(GatedMesh):
         self.worker("cat")
         for headers, words in ("a=1 k=1 k=2", "1 done"), ("k=1 a=1 k=2", "0 done"), ("a=1 k=2 k=1", "1 done"):
             self.fails(self.map(*(f"--header={one}" for one in headers.split())), 0, words)
+
+    def test_the_output_of_another_service_is_made_again(self):
+        self.write({"a": b"one"})
+        self.worker("cat")
+        self.start_worker("rented", BINARY, "serve", "shout", "--exec", "tr a-z A-Z")
+        for service, words, output in (("work", "1 done", b"one"), ("shout", "1 done", b"ONE"),
+                                       ("shout@rented", "0 done", b"ONE")):
+            self.fails(self.at("hub", "map", service, self.inputs, "--out", self.out), 0, words)
+            self.assertEqual(self.outputs(), {"a": output})
 
     def test_the_content_decides_if_size_and_time_are_the_same(self):
         self.worker("cat")
@@ -85,42 +94,30 @@ class Outputs(GatedMesh):
         self.succeeds(self.map("--folders"))
         self.assertEqual(self.outputs(), {"a/made": b"1"})
 
-    def move_the_folder_away(self, *options, exit_code):
+    def test_a_map_fails_if_its_folder_was_moved_away(self):
         self.write({"a": b"1", "b": b"2"})
         self.gated_worker()
-        caller = self.begin_map(*options)
-        caller.expected = (exit_code,)
+        caller = self.begin_map()
+        caller.expected = (1,)
         self.passes.write(b".")
         until(self.outputs)
         self.out.rename(self.world.folder / "moved")
         self.passes.write(b".")
-        self.assertEqual(caller.wait(30), exit_code)
+        self.assertEqual(caller.wait(30), 1)
         self.assertIn("was moved, removed or unmounted", caller.text())
 
-    def test_a_script_may_move_the_folder_away(self):
-        self.move_the_folder_away(exit_code=0)
-
-    def test_a_strict_map_fails_if_its_folder_was_moved_away(self):
-        self.move_the_folder_away("--strict", exit_code=1)
-
-    def remove_an_input_before_its_turn(self, *options, exit_code):
+    def test_a_map_fails_if_inputs_disappear_before_their_turn(self):
         self.write({str(number): b"1" for number in range(20)})
         (self.world.folder / "card").mkdir()
         last = self.world.write("card/x", "2")
         self.gated_worker()
-        caller = self.begin_map(last.parent, *options)
-        caller.expected = (exit_code,)
+        caller = self.begin_map(last.parent)
+        caller.expected = (1,)
         until(self.runs)
         last.unlink()
         self.passes.write(b"." * 20)
-        self.assertEqual(caller.wait(30), exit_code)
+        self.assertEqual(caller.wait(30), 1)
         self.assertIn("1 input disappeared", caller.text())
-
-    def test_a_script_may_remove_inputs_before_their_turn(self):
-        self.remove_an_input_before_its_turn(exit_code=0)
-
-    def test_a_strict_map_fails_if_inputs_disappear_before_their_turn(self):
-        self.remove_an_input_before_its_turn("--strict", exit_code=1)
 
     def test_an_output_that_another_map_makes_meanwhile_is_counted(self):
         self.write({str(number): b"1" for number in range(20)})
