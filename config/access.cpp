@@ -1,6 +1,7 @@
 #include "config/access.h"
 
 #include <algorithm>
+#include <iterator>
 #include <set>
 
 #include "config/machine.h"
@@ -138,6 +139,51 @@ std::optional<std::vector<envelope::AccessRule>> AccessType::read(const Section&
                          .offer = read_machine_list(rule, "offer")});
     }
     return rules;
+}
+
+std::optional<std::vector<envelope::AccessRule>> AccessType::read(
+    const Section& section, std::string_view name, const std::vector<envelope::AccessRule>& above) {
+    const std::optional<std::vector<envelope::AccessRule>> own = read(section, name);
+    if (!own || own->empty()) {
+        return own;
+    }
+    refuse_hidden_rules(*own, *section.find(name), section.problems());
+    const RuleIndex index(*own);
+    std::vector<envelope::AccessRule> rules = *own;
+    std::ranges::copy_if(above, std::back_inserter(rules), [&](const envelope::AccessRule& rule) {
+        return index.find(rule.service) == nullptr;
+    });
+    return rules;
+}
+
+void refuse_hidden_rules(const std::vector<envelope::AccessRule>& rules, const YamlNode& node,
+                         Problems& problems) {
+    std::vector<const envelope::AccessRule*> patterns;
+    PatternHeads heads;
+    PatternHeads reversed_tails;
+    for (const envelope::AccessRule& rule : rules) {
+        if (!rule.service.contains('*')) {
+            continue;
+        }
+        const std::string reversed(rule.service.rbegin(), rule.service.rend());
+        const auto covers = [&rule](const envelope::AccessRule* earlier) {
+            return envelope::matches(earlier->service, rule.service);
+        };
+        const auto first = heads.may_overlap(rule.service) && reversed_tails.may_overlap(reversed)
+                               ? std::ranges::find_if(patterns, covers)
+                               : patterns.end();
+        if (first != patterns.end() && ((rule.call && rule.call != (*first)->call) ||
+                                        (rule.offer && rule.offer != (*first)->offer))) {
+            problems.add(std::ranges::find(node.keys, rule.service, &YamlNode::text)->place,
+                         "access: the rule for " + in_quotes(rule.service) +
+                             " has no effect, because " + in_quotes((*first)->service) +
+                             " comes first: change their order");
+            return;
+        }
+        patterns.push_back(&rule);
+        heads.add(rule.service);
+        reversed_tails.add(reversed);
+    }
 }
 
 std::optional<std::string> MachineName::read(const Section& section, std::string_view name) {

@@ -18,7 +18,17 @@ struct AccessType {
     static std::string text(const std::vector<envelope::AccessRule>& rules);
     static std::optional<std::vector<envelope::AccessRule>> read(const Section& section,
                                                                  std::string_view name);
+    // For a deployment file. A machine's rules replace only those `above` that they cover, so no
+    // other service loses its protection. `access: {}` removes them all.
+    static std::optional<std::vector<envelope::AccessRule>> read(
+        const Section& section, std::string_view name,
+        const std::vector<envelope::AccessRule>& above);
 };
+
+// Refuses a rule that restricts its services, but never applies, because an earlier pattern with
+// other lists covers them all. `node` is the map that the rules were read from.
+void refuse_hidden_rules(const std::vector<envelope::AccessRule>& rules, const YamlNode& node,
+                         Problems& problems);
 
 // A list of machines, patterns and roles.
 std::optional<std::vector<std::string>> read_machine_list(const Section& section,

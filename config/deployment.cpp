@@ -314,7 +314,7 @@ private:
         }
     }
 
-    // If the file has a ws:// link to a machine, that one must go on taking links without TLS.
+    // A machine that the file dials with ws://, and never with wss://, takes links without TLS.
     void infer_reverse_proxies() {
         using Scheme = Address::Scheme;
         std::set<std::pair<std::string, Scheme>> dialled;
@@ -337,10 +337,19 @@ private:
                             [](const Address& at) { return at.scheme == Scheme::ws; });
             const bool wants_tls = is_dialled(Scheme::wss) || machine.security.network_tls;
             const bool can_require_tls = machine.security.shares_secret ||
-                                         (machine.security.complete() && !is_dialled(Scheme::ws));
+                                         (machine.security.complete() &&
+                                          (is_dialled(Scheme::wss) || !is_dialled(Scheme::ws)));
             machine.security.behind_reverse_proxy = listens && wants_tls && can_require_tls;
-            if (!listens || machine.insecure || machine.security.shares_secret ||
-                wants_tls == can_require_tls) {
+            if (!listens || machine.insecure || machine.security.shares_secret) {
+                continue;
+            }
+            if (machine.security.behind_reverse_proxy && is_dialled(Scheme::ws)) {
+                problems_.warn(machine.place, in_quotes(machine.name) +
+                                                  " is behind a reverse proxy, so it refuses links "
+                                                  "without TLS: change its ws:// links and seeds "
+                                                  "to wss://");
+            }
+            if (wants_tls == can_require_tls) {
                 continue;
             }
             std::string remedy = "write `security.network: tls`";
@@ -385,6 +394,16 @@ base::SharedList<Address> seeds_with_tls(const YamlNode* node) {
         }
     }
     return seeds;
+}
+
+// True if every machine has certificates, and none is `insecure`. Problems are reported later.
+bool can_all_use_tls(const YamlNode& machines, const MachineConfig& defaults) {
+    return std::ranges::all_of(machines.items, [&defaults](const YamlNode& body) {
+        Problems ignored;
+        MachineConfig machine = defaults;
+        read_settings(Section(body, "", ignored), machine);
+        return machine.security.complete() && !machine.insecure;
+    });
 }
 
 std::vector<MachineDraft> read_machines(const YamlNode& node, const YamlNode* default_seeds,
@@ -473,6 +492,9 @@ Checked parse_deployment(std::string_view text) {
     read_settings(section, defaults);
     std::vector<MachineDraft> machines;
     if (const YamlNode* node = section.find("machines")) {
+        if (!defaults.written.contains("security.network")) {
+            defaults.security.network_tls = can_all_use_tls(*node, defaults);
+        }
         machines = read_machines(*node, section.find("seeds"), defaults, problems);
     } else if (section.is_map() || root->kind == YamlNode::Kind::null) {
         problems.add(root->place,

@@ -214,6 +214,9 @@ CheckedMeshFile parse_new_mesh_file(std::string_view text) {
             checked.problems.empty() ? parse_yaml(text, problems) : std::nullopt) {
         remove_extension_keys(*root);
         refuse_variables(*root, problems);
+        if (const YamlNode* rules = root->find("access")) {
+            refuse_hidden_rules(checked.file.access, *rules, problems);
+        }
         checked.problems = problems.take();
     }
     return checked;

@@ -80,7 +80,8 @@ std::vector<Setting> make_settings() {
         setting("security.key", Text{"the path of a file"}, FIELD(security.key),
                 "The file that takes the place of `MACHINE.key`."),
         setting("security.network", Choice{"tcp", "tls"}, FIELD(security.network_tls),
-                "What an address between machines means when it has no scheme."),
+                "What an address between machines means when it has no scheme. The default is "
+                "`tls` if all machines have certificates, and none is `insecure`."),
         setting("security.issuer", MachineName{}, FIELD(security.issuer),
                 "The machine that has `ca.key`. Its router lets machines [join](joining.md), and "
                 "renews their certificates."),

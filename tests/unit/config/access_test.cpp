@@ -1,6 +1,7 @@
 #include <doctest/doctest.h>
 
 #include "config/deployment.h"
+#include "config/mesh_file.h"
 #include "config/state_files.h"
 
 namespace jetway::config {
@@ -36,6 +37,46 @@ access:
         for (const char* own : {"router", "echo", "client-7", "?sql"}) {
             CHECK_FALSE(access.protects(own));
         }
+    }
+
+    TEST_CASE("a machine's own rules leave the other services protected") {
+        const Checked checked = parse_deployment(with_certificates + R"(
+access: {db: {call: [app]}, log-1: {}, web: {call: []}}
+machines:
+  a: {access: {"log-*": {call: [hub]}, web: {}}}
+  b: {access: {}}
+)");
+        REQUIRE(checked.deployment);
+        const envelope::AccessRules& access = checked.deployment->machines[0].router.access;
+        CHECK_FALSE(access.may_call("db", "hub"));
+        CHECK_FALSE(access.may_call("log-1", "app"));
+        CHECK(access.may_call("web", "app"));
+        CHECK(checked.deployment->machines[1].router.access.empty());
+    }
+
+    TEST_CASE("with certificates, no listener for routers is open by default") {
+        const auto first = [](const std::string& text) {
+            const Checked checked = parse_deployment(with_certificates + text);
+            REQUIRE(checked.deployment);
+            return checked.deployment->machines[0];
+        };
+        const std::string plain = "machines: {a: {listen: '127.0.0.1:1'}, b: {";
+        CHECK(first(plain + "}}").listen[0].is_encrypted());
+        CHECK_FALSE(first(plain + "insecure: true}}").listen[0].is_encrypted());
+        const std::string proxied = "machines: {a: {listen: 'ws://127.0.0.1:1'}}\n";
+        CHECK(first(proxied).security.behind_reverse_proxy);
+        CHECK(first(proxied + "seeds: ['wss://h:1', 'ws://127.0.0.1:1']")
+                  .security.behind_reverse_proxy);
+    }
+
+    TEST_CASE("a hidden rule is refused in a new file, and a stored one still opens") {
+        const std::string hidden = "access: {'*': {}, 'db-*': {call: [app]}}\n";
+        CHECK(first_access_problem(with_certificates + hidden + one_machine) ==
+              "access: the rule for `db-*` has no effect, because `*` comes first: change their "
+              "order");
+        CHECK(parse_new_mesh_file(hidden).problems.size() == 1);
+        CHECK(parse_mesh_file(hidden).problems.empty());
+        CHECK(parse_new_mesh_file("access: {'db-*': {call: [app]}, '*': {}}").problems.empty());
     }
 
     TEST_CASE("what could not take effect is refused") {

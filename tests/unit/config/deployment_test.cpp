@@ -199,11 +199,11 @@ machines:
     TEST_CASE("an encrypted seed turns on TLS, unless plain seeds would be lost") {
         const auto with_seeds = [](const std::string& seeds) {
             return uses_tls(*valid("security: {certificates: certs}\nseeds: [" + seeds +
-                                   "]\nmachines: {a: {listen: 'localhost:9001'}}\n")
+                                   "]\nmachines: {a: {listen: 'tcp://localhost:9001'}}\n")
                                  .find("a"));
         };
         CHECK(with_seeds("'tls://one:9001'"));
-        CHECK_FALSE(with_seeds("'tls://one:9001', 'other:9001'"));
+        CHECK_FALSE(with_seeds("'tls://one:9001', 'tcp://other:9001'"));
     }
 
     TEST_CASE("a service can be a map") {

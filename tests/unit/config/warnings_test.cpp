@@ -64,7 +64,7 @@ TEST_SUITE("config.warnings") {
         CHECK(
             warning(certificates + link("wss://www.example:443/m", "listen: 'ws://127.0.0.1:1/m'"))
                 .empty());
-        CHECK(warning(certificates + link("tls://127.0.0.1:2", "listen: 'ws://127.0.0.1:1/m'"))
+        CHECK(warning(certificates + link("ws://127.0.0.1:1/m", "listen: 'ws://127.0.0.1:1/m'"))
                   .find("without a certificate") != std::string::npos);
     }
 

@@ -100,8 +100,8 @@ class Files(TestCase):
     def test_check_warns_of_an_open_listener_behind_a_reverse_proxy(self) -> None:
         machines = "machines: {hub: {listen: 'ws://127.0.0.1:9001/mesh'}}\n"
         for top, remedy in (
-            ("", "write `security.network: tls`"),
-            ("seeds: ['wss://127.0.0.1:443/mesh', 'ws://127.0.0.1:9001/mesh']\n", "seeds to wss://"),
+            ("seeds: ['ws://127.0.0.1:9001/mesh']\n", "lets routers without a certificate in"),
+            ("seeds: ['wss://127.0.0.1:443/mesh', 'ws://127.0.0.1:9001/mesh']\n", "refuses links without TLS"),
         ):
             done = run_jetway("check", self.world.write("d.yml", top + machines + "security: {certificates: certs}"))
             self.assertIn(remedy, done.stdout + done.stderr)
