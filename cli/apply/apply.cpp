@@ -386,6 +386,7 @@ void add_apply(CLI::App& verb, Context& context) {
     verb.add_flag("--rollback", options->rollback,
                   "go back to the previous version, under a new serial");
     verb.add_flag("-y,--yes", options->yes, "don't ask, even if this loosens a rule");
+    verb.add_flag("--force")->group("");  // an offline member never blocks it
     add_file_option(verb, options->file);
     verb.add_option("--certs", options->certs, "the folder with ca.key, instead of the file's")
         ->type_name("DIR");

@@ -144,6 +144,13 @@ Answer answer_routes(const RouterState& router, const ControlRequest& request) {
     return packed(answer, {{"routes", &rows}});
 }
 
+// The field `ninep`: a 9P server's address without `9p://` or `9p+`, and else empty.
+static std::string_view ninep_field(std::string_view address) {
+    return address.starts_with("9p://") ? address.substr(5)
+           : address.starts_with("9p+") ? address.substr(3)
+                                        : "";
+}
+
 Answer answer_services(const RouterState& router, const ControlRequest& /*request*/) {
     Rows rows;
     Rows machines;
@@ -170,7 +177,7 @@ Answer answer_services(const RouterState& router, const ControlRequest& /*reques
                         health_name(aside.empty() ? entry.health : envelope::Health::unhealthy),
                         "capabilities", capabilities, "version", entry.service.version, "weight",
                         entry.service.weight, "hops", hops, "reachable", hops >= 0, "address",
-                        entry.address, "reason",
+                        entry.address, "ninep", ninep_field(entry.address), "reason",
                         aside.empty() ? std::string_view(entry.reason) : aside, "onlyPolicy",
                         ours && entry.health == envelope::Health::detached &&
                             std::ranges::count(router.options.services, entry.service.name,

@@ -64,6 +64,10 @@ class Applying(AppliedMesh):
         self.assertEqual(self.state("hub")["serial"], 0)
         self.assertEqual([path.name for path in self.certs("hub").glob("mesh*")], [])
 
+    def test_a_hidden_rule_is_refused_even_with_force(self):
+        self.init()
+        self.fails(self.apply("access: {'*': {}, 'db-*': {call: [hub]}}", "--force"), 3, "change their order")
+
     def test_doctor_finds_a_misspelled_rule(self):
         self.mesh_with_db()
         self.succeeds(self.apply("access: {bd: {call: [app]}}\n"))
