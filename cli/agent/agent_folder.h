@@ -2,6 +2,9 @@
 //
 // The agent locks it while it runs. Without --state, the folder's name comes from the token, so an
 // agent takes over the identity of an earlier one only if both have the same rights.
+//
+// If an ephemeral agent without `--state` is killed, the next one with its token is the same
+// member. Otherwise another agent of that user removes the folder after eight days.
 #pragma once
 
 #include <memory>

@@ -2,6 +2,10 @@
 // `clone` file. Each has its own settings, pending requests and unread answers. It belongs to the
 // user who opened it (Client::is_same_user), and others can't find it. It exists until its last open
 // file is closed (service_files.h).
+//
+// A conversation is private to its user on a Unix socket, and to its connection over TCP and TLS.
+// Besides `onClose cancel`, its pool jobs are cancelled when `timeout` passes while it is open, or
+// when it ends or the job times out during a waiting read of `data`.
 #pragma once
 
 #include <cstdint>

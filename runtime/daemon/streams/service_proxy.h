@@ -5,6 +5,9 @@
 // HAProxy is a child of the router. It starts with the first connection to a service with rules, and
 // learns of each further service then. Each instance is a Unix socket of the router. A line of the
 // PROXY protocol carries a number for the caller through HAProxy, so the stream is that caller's.
+//
+// HAProxy's files are in MACHINE/http beside the router's socket. After a change, an open
+// connection follows the old rules for one more request. A split is exact to about 0.5 %.
 #pragma once
 
 #include <functional>

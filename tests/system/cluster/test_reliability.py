@@ -1,6 +1,6 @@
 """Causes one fault after another in a mesh of five real routers in containers, while clients send numbered requests.
 
-JETWAY_WRITE_RELIABILITY=1 replaces the measured table in docs/correctness.md.
+JETWAY_WRITE_RELIABILITY=1 replaces the measured table in docs/performance.md.
 """
 
 import collections
@@ -17,7 +17,7 @@ from tests.system.cluster.five import FAKETIME, MACHINES, Five, pause_for
 from tests.fixtures.systems.engine import ROOT, until
 
 COLUMNS = ("requests", "answered", "refused:", "unanswered:", "twice", "slowest", "rerouting", "recovery", "links up")
-PAGE = ROOT / "docs" / "correctness.md"
+PAGE = ROOT / "docs" / "performance.md"
 MOST_AROUND, MOST_REST, MOST_LINKS = 5.0, 10.0, 15.0  # seconds: longest allowed recovery times on a busy host
 SLACK = 1.0  # seconds: how long a request can be inside a router or on its way there
 

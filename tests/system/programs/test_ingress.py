@@ -341,7 +341,7 @@ machines:
         lost = [began for began, good in asked if not good]
         print(f"{len(asked)} requests to the mesh, {len(lost)} failed, for {lost[-1] - lost[0] if lost else 0:.2f} s; the last one began "
               f"{lost[-1] - restarted if lost else 0:.2f} s after the router was back", file=sys.stderr)
-        self.assertTrue(all(stopped - 0.1 < began < restarted + 1 for began in lost))  # as in docs/correctness.md
+        self.assertTrue(all(stopped - 0.1 < began < restarted + 1 for began in lost))  # as in docs/performance.md
         self.assertIn("HAProxy reloaded", self.ingress.text())
         # The next `jetway ingress` begins with the last good rules.
         plane.kill()

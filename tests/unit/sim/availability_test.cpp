@@ -1,4 +1,4 @@
-// Checks each row of the table "How long a call waits" in docs/correctness.md.
+// Checks each row of the table "How long a call waits" in docs/protocol.md.
 #include <doctest/doctest.h>
 
 #include <fstream>
@@ -80,11 +80,14 @@ struct Pair {
 };
 
 std::vector<std::vector<std::string>> documented_rows() {
-    std::ifstream page(std::string(source_root) + "/docs/correctness.md");
+    std::ifstream page(std::string(source_root) + "/docs/protocol.md");
     std::vector<std::vector<std::string>> rows;
     bool is_inside = false;
     for (std::string line; std::getline(page, line);) {
-        is_inside = line.starts_with("## ") ? line == "## How long a call waits" : is_inside;
+        if (!rows.empty() && line.empty()) {
+            break;
+        }
+        is_inside = is_inside || line == "### How long a call waits";
         if (is_inside && line.starts_with("| ")) {
             std::istringstream cells(line.substr(1));
             rows.emplace_back();
