@@ -53,7 +53,7 @@ public:
             add_waiting(service, backlog.jobs, backlog.oldest);
         }
         // Some of these may have run, so their age says nothing about a queue.
-        forwarding.delivery.outflows().for_each_busy([this](const Outflow& flow) {
+        forwarding.delivery.outflow_table().for_each_busy([this](const Outflow& flow) {
             if (flow.has_messages && !router_.forwarding.availability.is_reachable(flow.machine)) {
                 OpenCalls* calls =
                     add_waiting(flow.lane->destination, flow.sent.size(), router_.now);

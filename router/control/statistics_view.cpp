@@ -332,8 +332,8 @@ Json requests_json(const RequestQueue& queue) {
 // The messages that programs of this machine have sent.
 Json messages_json(const Forwarding& forwarding) {
     const Delivery& delivery = forwarding.delivery;
-    return {{"unsettled", delivery.outflows().unsettled() + delivery.lanes().waiting()},
-            {"keptBytes", delivery.outflows().bytes() + delivery.lanes().bytes()},
+    return {{"unsettled", delivery.outflow_table().unsettled() + delivery.lanes().waiting()},
+            {"keptBytes", delivery.outflow_table().bytes() + delivery.lanes().bytes()},
             {"resent", forwarding.counters.resent},
             {"released", forwarding.counters.released},
             {"failed", forwarding.counters.failed}};

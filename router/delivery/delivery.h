@@ -2,11 +2,12 @@
 // from end to end. A message meets its parts in this order:
 //
 //   first router   Lanes           it may wait behind released messages
-//                  Outflows        it gets a number in a flow, and a copy stays
+//                  OutflowTable    it gets a number in a flow, and a copy stays
 //   last router    Inflows         it passes if it is the next one
 //                  FlowReceivers   its program reports on it, or ends
 //                  ReceiptSender   a receipt goes back
-//   first router   Outflows        a receipt settles it, or it is sent again
+//   first router   Outflows        a receipt comes, or it is sent again
+//                  OutflowFates    it is settled, or goes back to its lane
 //                  SenderReports   its sender hears of that
 //
 // This class joins them, and passes each fate to whoever waits for it. A message to this machine takes
@@ -40,7 +41,7 @@ public:
     Delivery(const DeliveryParts& parts, Discards& discards) : of_(parts), discards_(discards) {}
 
     void start(std::uint64_t secret, base::Instant now) {
-        outflows_.seed(secret);
+        outflow_table_.seed(secret);
         inflows_.on_started(now);
     }
 
@@ -112,7 +113,7 @@ public:
     // True if nothing has become due earlier than the last turn has said.
     bool is_idle() const { return next_deadline() >= planned_; }
     bool has_messages_under_way() const {
-        return !is_stopped_ && (lanes_.waiting() > 0 || outflows_.has_messages_under_way());
+        return !is_stopped_ && (lanes_.waiting() > 0 || outflow_table_.has_messages_under_way());
     }
 
     // This router stops. The next one goes on with the messages, unless their senders can't wait for it.
@@ -127,8 +128,9 @@ public:
 
     Lanes& lanes() { return lanes_; }
     const Lanes& lanes() const { return lanes_; }
+    OutflowTable& outflow_table() { return outflow_table_; }
+    const OutflowTable& outflow_table() const { return outflow_table_; }
     Outflows& outflows() { return outflows_; }
-    const Outflows& outflows() const { return outflows_; }
     Inflows& inflows() { return inflows_; }
     const Inflows& inflows() const { return inflows_; }
 
@@ -150,7 +152,8 @@ private:
     DeliveryParts of_;
     Discards& discards_;
     Lanes lanes_{of_};
-    Outflows outflows_{of_, lanes_, *this};
+    OutflowTable outflow_table_{of_, lanes_};
+    Outflows outflows_{of_, lanes_, outflow_table_, *this};
     Inflows inflows_{of_.options, of_.connections,
                      of_.table,   of_.availability,
                      of_.meters,  std::bind_front(&Delivery::send_receipt, this)};

@@ -46,7 +46,7 @@ public:
     virtual Refuser& refuser() = 0;
 };
 
-// Delivery, Lanes and Outflows borrow these parts, which must outlive them.
+// Delivery and the classes of the first router borrow these parts, which must outlive them.
 struct DeliveryParts {
     const Options& options;
     ConnectionTable& connections;

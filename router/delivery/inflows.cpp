@@ -124,7 +124,7 @@ Inflow* Inflows::flow_of(const envelope::FlowTag& tag, std::string_view source,
                : nullptr;
 }
 
-// Outflows limits their number, and says when to forget them.
+// OutflowTable limits their number, and Outflows says when to forget them.
 Inflow& Inflows::local_flow(envelope::FlowId id, std::string_view source, base::Instant now) {
     if (Inflow* flow = find(id)) {
         return *flow;

@@ -66,6 +66,20 @@ KeptMessage kept_of(const Transit& transit, base::Instant now) {
             now};
 }
 
+ParkedMessage parked_of(const Outflow& flow, const SentMessages::Copy& copy) {
+    return {copy.message, copy.owner, copy.body, 0, copy.message.since, true, flow.is_protected};
+}
+
+void shorten_timeout(ParkedMessage& call, base::Instant now) {
+    if (call.message.order == 0) {
+        call.owner = std::make_shared<base::Bytes>(call.body.begin(), call.body.end());
+        call.body = *call.owner;
+        envelope::EnvelopeView view;
+        envelope::read_envelope(call.body, view);
+        envelope::shorten_timeout(*call.owner, view, now - call.message.since);
+    }
+}
+
 Lane* Lanes::look_up(std::string_view source, std::string_view destination) {
     const auto found = lanes_.find({source, destination});
     return found != lanes_.end() ? latest_ = found->second.get() : nullptr;

@@ -19,6 +19,9 @@ namespace jetway::router {
 // The message, as if it had just come from its sender. It is valid as long as `parked`.
 Transit transit_of(const ParkedMessage& parked);
 KeptMessage kept_of(const Transit& transit, base::Instant now);
+ParkedMessage parked_of(const Outflow& flow, const SentMessages::Copy& copy);
+// Gives a request its own copy, with the time that is left.
+void shorten_timeout(ParkedMessage& call, base::Instant now);
 
 class Lanes {
 public:

@@ -250,11 +250,11 @@ bool Deliverer::drop_for_stalled(const Transit& transit, Connection& to,
             transit.sort == Sort::message || transit.delivery.report_to.stays_with_instance() ||
             (transit.sort == Sort::request && is_followed && service->policy->reruns > 0);
         if (has_backlog && needs_local_flow && !has_arrived_in_flow && to.forwarding.flows.is_on) {
-            local =
-                of_.delivery.outflows().open(transit, of_.table().self(), now,
-                                             transit.sort == Sort::event ? to.terminal.id() : 0);
+            local = of_.delivery.outflow_table().open(
+                transit, of_.table().self(), now,
+                transit.sort == Sort::event ? to.terminal.id() : 0);
             if (local == nullptr) {
-                return of_.refuser.refuse(transit, Refusal::overloaded, Outflows::no_room, now);
+                return of_.refuser.refuse(transit, Refusal::overloaded, OutflowTable::no_room, now);
             }
         }
         if (to.arrival.settles_messages && transit.delivery.report_to.is_set() &&
@@ -320,9 +320,9 @@ std::uint8_t Deliverer::note_in_flow(Transit& transit, Outflow* local, Connectio
         return of_.delivery.on_arrived(*flow, transit.view, to, service, now);
     }
     if (transit.delivery.report_to.stays_with_instance()) {
-        of_.delivery.outflows().keep_shared(*local, kept_of(transit, now), nullptr, 0, now);
+        of_.delivery.outflow_table().keep_shared(*local, kept_of(transit, now), nullptr, 0, now);
     } else {
-        of_.delivery.outflows().keep(*local, kept_of(transit, now), {}, transit.body, now);
+        of_.delivery.outflow_table().keep(*local, kept_of(transit, now), {}, transit.body, now);
     }
     if (transit.sort == Sort::request) {
         of_.calls.log().on_sent(transit.view, transit.view.source, true);

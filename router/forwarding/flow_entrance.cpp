@@ -25,8 +25,8 @@ bool FlowEntrance::enters_flow(const Transit& transit, const Neighbour& next) co
 
 bool FlowEntrance::send_in_flow(Outflow& flow, Transit& transit, Neighbour& next,
                                 envelope::Header header, base::Instant now) {
-    Outflows& outflows = of_.delivery.outflows();
-    const envelope::FlowPrefix prefix(Outflows::next_tag(flow, transit.flags), transit.body);
+    OutflowTable& outflows = of_.delivery.outflow_table();
+    const envelope::FlowPrefix prefix(OutflowTable::next_tag(flow, transit.flags), transit.body);
     const bool is_large = transit.body.size() >= shared_copy_size_min;
     base::ByteView tagged =
         is_large ? transit.join_in_place(prefix.bytes(), transit.body) : base::ByteView();

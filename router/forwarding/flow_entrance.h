@@ -1,5 +1,5 @@
 // FlowEntrance: gives an envelope its flow's tag at the moment at which it leaves its first router, and
-// lets Outflows keep the copy. Until then it has no number, and can still go to another machine.
+// lets OutflowTable keep the copy. Until then it has no number, and can still go to another machine.
 #pragma once
 
 #include "router/forwarding/parts.h"

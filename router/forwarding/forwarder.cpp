@@ -185,9 +185,9 @@ void Forwarder::forward(Transit& transit, LinkId to, base::Instant now) {
                                   .pin = transit.pin};
     Outflow* flow = nullptr;
     if (transit.sort != Sort::other && next != nullptr && entrance_.enters_flow(transit, *next)) {
-        flow = of_.delivery.outflows().open(transit, *of_.table().machine(transit.pin), now);
+        flow = of_.delivery.outflow_table().open(transit, *of_.table().machine(transit.pin), now);
         if (flow == nullptr) {
-            return of_.refuser.refuse(transit, Refusal::overloaded, Outflows::no_room, now);
+            return of_.refuser.refuse(transit, Refusal::overloaded, OutflowTable::no_room, now);
         }
     }
     if (flow != nullptr ? !entrance_.send_in_flow(*flow, transit, *next, header, now)

@@ -238,7 +238,7 @@ inline bool Shortcut::deliver_quickly(Leaving frame, const envelope::EnvelopeVie
         of_.delivery.inflows().admit(*frame.inflow, *arriving_, false, now);
         frame.header.flags |= of_.delivery.on_arrived(*frame.inflow, view, taker, *to.service, now);
     } else if (frame.outflow != nullptr) {
-        of_.delivery.outflows().keep(
+        of_.delivery.outflow_table().keep(
             *frame.outflow,
             {of_.delivery.next_order(), frame.report_to, 0, frame.header.hops, 0, 0, now},
             frame.head, frame.rest, now);
@@ -323,8 +323,8 @@ inline bool Shortcut::from_service(Connection& from, const envelope::Frame& fram
         Lanes& lanes = of_.delivery.lanes();
         const Lane* lane = lanes.is_clear() ? nullptr : lanes.find(source, view.destination);
         if (has_flow) {
-            out.outflow = of_.delivery.outflows().current(source, view.destination, *machine,
-                                                          way.is_protected, is_message);
+            out.outflow = of_.delivery.outflow_table().current(source, view.destination, *machine,
+                                                               way.is_protected, is_message);
         }
         if ((lane != nullptr && lanes.is_stopped(*lane)) || to.service == nullptr ||
             (has_flow ? out.outflow == nullptr : !is_message && to.service->policy->reruns > 0)) {
@@ -348,7 +348,7 @@ inline bool Shortcut::from_service(Connection& from, const envelope::Frame& fram
         }
         Leaving sent = out;
         if (out.outflow != nullptr) {
-            const envelope::FlowPrefix prefix(Outflows::next_tag(*out.outflow, 0),
+            const envelope::FlowPrefix prefix(OutflowTable::next_tag(*out.outflow, 0),
                                               out.head.empty() ? out.rest : out.head);
             tagged_.resize(prefix.bytes().size() + out.head.size());
             std::ranges::copy(out.head, std::ranges::copy(prefix.bytes(), tagged_.begin()).out);
@@ -358,10 +358,10 @@ inline bool Shortcut::from_service(Connection& from, const envelope::Frame& fram
             return false;
         }
         if (out.outflow != nullptr) {
-            of_.delivery.outflows().keep(*out.outflow,
-                                         {is_message ? of_.delivery.next_order() : 0, out.report_to,
-                                          0, out.header.hops, 0, 0, now},
-                                         out.head, out.rest, now);
+            of_.delivery.outflow_table().keep(*out.outflow,
+                                              {is_message ? of_.delivery.next_order() : 0,
+                                               out.report_to, 0, out.header.hops, 0, 0, now},
+                                              out.head, out.rest, now);
             if (!is_message) {
                 of_.calls.log().on_sent(view, source, way.is_protected);
             }
@@ -453,7 +453,7 @@ inline bool Shortcut::continue_outflow(Connection& from, const envelope::Frame& 
     const std::uint64_t count = from.forwarding.envelopes_in + 1;
     Outflow& flow = *run_.outflow;
     if (count % AnswerWatch::every == 0 || count >= from.forwarding.next_sampled ||
-        !of_.delivery.outflows().takes_more(flow)) {
+        !of_.delivery.outflow_table().takes_more(flow)) {
         return false;
     }
     Neighbour* next = of_.paths.for_shortcut(*run_.machine, flow.is_protected);
@@ -463,7 +463,7 @@ inline bool Shortcut::continue_outflow(Connection& from, const envelope::Frame& 
         !forward_quickly({run_.header, tagged_, rest}, *run_.machine, next, now)) {
         return false;
     }
-    of_.delivery.outflows().keep(
+    of_.delivery.outflow_table().keep(
         flow,
         {of_.delivery.next_order(), Delivery::sender_of(from, frame.flags, count), 0,
          run_.header.hops, 0, 0, now},

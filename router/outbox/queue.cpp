@@ -280,12 +280,11 @@ void Queue::begin_round(const Way& way, Transit& message, Serial serial, base::I
     if (way.machine == nullptr) {
         return;
     }
-    Outflows& outflows = forwarding.delivery.outflows();
     if (!is_resumed) {
         forwarding.clearance.note_choice(message.view, forwarding.find(message),
                                          forwarding.delivery_outlet.choose(message, nullptr, now),
                                          true, now);
-        record_.flow = outflows.new_id(*way.machine);
+        record_.flow = forwarding.delivery.outflow_table().new_id(*way.machine);
         record_.machine = way.machine->name;
         record_.base = serial - 1;
         record_.reach = committed_reach_ = 0;
@@ -293,7 +292,8 @@ void Queue::begin_round(const Way& way, Transit& message, Serial serial, base::I
         record_.was_plain = !way.is_protected;
         opened_at_ = now;
     }
-    flow_ = &outflows.open_kept(record_.flow, of_.source, record_.destination, *way.machine, now);
+    flow_ = &forwarding.delivery.outflows().open_kept(record_.flow, of_.source, record_.destination,
+                                                      *way.machine, now);
     flow_->is_resumed = is_resumed;
     flow_->is_protected = record_.is_protected;
     flow_->was_plain = record_.was_plain;

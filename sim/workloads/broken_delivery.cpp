@@ -362,7 +362,8 @@ private:
         bool is_done = std::ranges::none_of(senders_, &Program::has_unsettled);
         for (HostId host = 0; host < world_.hosts(); ++host) {
             const router::Delivery& delivery = world_.host(host).router->forwarding().delivery;
-            is_done = is_done && delivery.outflows().unsettled() + delivery.lanes().waiting() == 0;
+            is_done =
+                is_done && delivery.outflow_table().unsettled() + delivery.lanes().waiting() == 0;
         }
         return is_done;
     }
