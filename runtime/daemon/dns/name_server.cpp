@@ -6,8 +6,6 @@
 #include <utility>
 
 #include "base/address.h"
-#include "router/control/service_requests.h"
-#include "router/table/queueing.h"
 #include "runtime/daemon/dns/resolv_watcher.h"
 #include "runtime/io/files/file.h"
 #include "runtime/io/sockets/interface_hosts.h"
@@ -17,8 +15,6 @@ namespace {
 
 constexpr std::size_t longest_query = 4'096;
 constexpr std::size_t longest_answer = 65'535;
-// After this time the router has heard of everything that can be reached.
-constexpr base::Duration learning = std::chrono::seconds(10);
 constexpr base::Duration between_checks = std::chrono::minutes(4);
 
 names::Options options_of(const config::NamesConfig& config) {
@@ -29,19 +25,6 @@ names::Options options_of(const config::NamesConfig& config) {
         options.server = base::parse_ipv4(config.listen.front().host).value_or(options.server);
     }
     return options;
-}
-
-names::LanNames::Settings lan_settings_of(const config::MachineConfig& machine) {
-    names::LanNames::Settings settings{.mesh_domain = names::lower_case(machine.names.domain)};
-    for (const std::string& parent : machine.names.domains) {
-        settings.parents.push_back(names::lower_case(parent));
-    }
-    if (machine.listed_domains != nullptr) {
-        for (const auto& [domain, service] : *machine.listed_domains) {
-            settings.listed.insert(domain);
-        }
-    }
-    return settings;
 }
 
 base::Result<std::vector<io::Endpoint>> upstream_servers(const config::NamesConfig& config) {
@@ -89,9 +72,10 @@ base::Report listening_for_dns(const std::string& at) {
 NameServer::NameServer(Carriers& carriers, ByteStreams& streams)
     : carriers_(carriers),
       streams_(streams),
-      started_(carriers.loop().now()),
       forwarder_(carriers.loop()),
-      responder_({}, *this),
+      lan_(carriers.loop(), forwarder_, config_),
+      directory_(carriers, config_, lan_, doors_),
+      responder_({}, directory_),
       domains_(carriers, responder_.protected_names()),
       listen_timer_(carriers.loop(), [this] { open_missing(); }),
       check_timer_(carriers.loop(), [this] { check_setup(); }),
@@ -144,10 +128,9 @@ base::Result<void> NameServer::update(const config::MachineConfig& machine,
     });
     forwarder_.set_servers(*servers);
     servers_ = fresh.upstream;
-    discovers_ = !machine.seeds.empty() || !machine.etcd.empty() || !machine.containers.empty() ||
-                 (machine.links.empty() && !machine.listen.empty());
+    directory_.configure(machine);
     responder_.set_options(options_of(fresh));
-    lan_.configure(lan_settings_of(machine));
+    lan_.configure(machine);
     configure_domains_ = [this, own = machine, state = state_folders(machine, folder)] {
         domains_.configure(own, state);
     };
@@ -166,7 +149,7 @@ base::Result<void> NameServer::update(const config::MachineConfig& machine,
     open_missing();
     if (listens) {
         follow_resolv_conf();
-        check_timer_.set(carriers_.loop().now() + learning);
+        check_timer_.set(carriers_.loop().now() + MeshDirectory::learning);
     }
     if (listens && fresh.domain.ends_with(".local")) {
         carriers_.report({base::Report::Level::warning,
@@ -304,7 +287,7 @@ void NameServer::ask(base::ByteView message, bool over_tcp, const Reply& reply) 
     resolved_upstream_.update(config_, forwarder_, carriers_.loop().now());
     DnsRequest request{*query, {message.begin(), message.end()}, over_tcp};
     if (forwarder_.has_servers() && !forwarder_.is_full() && may_hide_host(query->name)) {
-        ask_upstream_about(query->name, [this, request, reply] { respond(request, reply); });
+        lan_.ask_upstream(query->name, [this, request, reply] { respond(request, reply); });
     } else {
         respond(std::move(request), reply);
     }
@@ -332,7 +315,7 @@ void NameServer::respond(DnsRequest request, const Reply& reply) {
         answer({.code = names::Code::failed});
     } else {
         // It may be the domain of a service that this router has not heard of yet.
-        const bool may_appear = !is_complete() && may_be_ours(query.name);
+        const bool may_appear = !directory_.is_complete() && lan_.allows(query.name);
         forwarder_.ask(std::move(request), [=](DnsReply found) {
             if (found.message.empty() || (may_appear && found.code == names::Code::unknown_name)) {
                 answer({.code = names::Code::failed});
@@ -346,20 +329,7 @@ void NameServer::respond(DnsRequest request, const Reply& reply) {
 }
 
 bool NameServer::may_hide_host(const std::string& name) const {
-    return lan_.use_of(name) == names::LanNames::Use::if_free && responder_.owns(name) &&
-           names::is_valid_name(name) && !lan_.is_free(name, carriers_.loop().now());
-}
-
-// It always asks for an IPv4 address, since some servers deny a name that only lacks another type.
-void NameServer::ask_upstream_about(const std::string& name, std::function<void()> on_done) {
-    const base::Bytes message = names::address_query(name);
-    forwarder_.ask({.query = *names::read_query(message),
-                    .message = message,
-                    .timeout = names::LanNames::answer_timeout},
-                   [this, name, done = std::move(on_done)](const DnsReply& found) {
-                       lan_.on_answer(name, found.code, carriers_.loop().now());
-                       done();
-                   });
+    return lan_.may_have(name) && responder_.owns(name);
 }
 
 std::shared_ptr<const void> NameServer::prepare(const std::string& host,
@@ -372,35 +342,14 @@ std::shared_ptr<const void> NameServer::prepare(const std::string& host,
     }
     if (forwarder_.has_servers()) {
         const auto waiter = std::make_shared<std::function<void()>>(std::move(on_done));
-        ask_upstream_about(name, [weak = std::weak_ptr(waiter)] {
+        lan_.ask_upstream(name, [weak = std::weak_ptr(waiter)] {
             if (const auto done = weak.lock()) {
                 (*done)();
             }
         });
         return waiter;
     }
-    // The machine's resolver may get its answer from this router, or from another one here.
-    const auto is_of_mesh = [this](const io::SocketAddress& address) {
-        const std::string found = address.endpoint().host;
-        const std::optional<std::uint32_t> ipv4 = io::Steering::ipv4_of(found);
-        const std::optional<io::Ipv6> ipv6 = io::parse_ipv6(found);
-        return (config_.endpoints && !config_.listen.empty()) ||
-               (ipv4 && base::parse_ipv4_range(config_.doors)->has(*ipv4) &&
-                (!ipv6 || ipv6 == io::Steering::ipv6_of(*ipv4)));
-    };
-    return std::make_shared<io::Lookup>(
-        carriers_.loop(), io::Endpoint::tcp(name, 0),
-        [this, name, is_of_mesh, done = std::move(on_done)](const io::Lookup::Found& found) {
-            const bool has_failed = !found && found.error().code != "EAI_NONAME";
-            const bool is_taken = found && std::ranges::none_of(*found, is_of_mesh);
-            lan_.on_answer(name,
-                           has_failed ? names::Code::failed
-                           : is_taken ? names::Code::ok
-                                      : names::Code::unknown_name,
-                           carriers_.loop().now());
-            done();
-        },
-        names::LanNames::answer_timeout);
+    return lan_.ask_resolver(name, std::move(on_done));
 }
 
 base::Result<std::string> NameServer::resolve(const std::string& host) {
@@ -418,7 +367,7 @@ base::Result<std::string> NameServer::resolve(const std::string& host) {
     if (std::string destination = responder_.destination_at(name); !destination.empty()) {
         return destination;
     }
-    if (!is_complete() && (responder_.owns(name) || may_be_ours(name))) {
+    if (!directory_.is_complete() && (responder_.owns(name) || lan_.allows(name))) {
         return base::Error{"starting", "the router has just started, and knows no service " + host};
     }
     if (responder_.owns(name)) {
@@ -431,26 +380,6 @@ base::Result<std::string> NameServer::resolve(const std::string& host) {
             (responder_.destination_at(full_name).empty()
                  ? "name a service (with SOCKS, use socks5h://), or add the host to no_proxy"
                  : "for the service, write " + full_name)};
-}
-
-bool NameServer::is_complete() const {
-    router::Router& router = carriers_.router();
-    const auto& links = router.options().links;
-    const auto has_announced = [&](const router::ConfiguredLink& link) {
-        const router::MachineEntry* peer = router.table().machine(link.peer);
-        return peer != nullptr && peer->reachable();
-    };
-    return carriers_.loop().now() >= started_ + learning ||
-           (!discovers_ && std::all_of(links.begin(), links.end(), has_announced));
-}
-
-bool NameServer::may_be_ours(std::string_view domain) const {
-    return lan_.use_of(domain) != names::LanNames::Use::never;
-}
-
-std::vector<std::string> NameServer::claimants_of(std::string_view domain) const {
-    return may_be_ours(domain) ? carriers_.router().table().claimants_of(domain)
-                               : std::vector<std::string>();
 }
 
 std::vector<std::string> NameServer::clashes() {
@@ -467,18 +396,18 @@ std::vector<std::string> NameServer::clashes() {
     const auto check = [&](const std::string& name, const std::string& service) {
         const std::string reached = responder_.service_at(name);
         if (reached != service) {
-            found.insert("the DNS name " + name + " doesn't lead to service " + service +
-                         ", because " +
-                         (!reached.empty()       ? "service " + reached + " has it"
-                          : is_confined(service) ? "it is kept for another service"
-                                                 : "it is kept for another, protected service") +
-                         ": give one of them another name or domain");
+            found.insert(
+                "the DNS name " + name + " doesn't lead to service " + service + ", because " +
+                (!reached.empty()                  ? "service " + reached + " has it"
+                 : directory_.is_confined(service) ? "it is kept for another service"
+                                                   : "it is kept for another, protected service") +
+                ": give one of them another name or domain");
         }
     };
     const std::string suffix = "." + names::lower_case(config_.domain);
     table.for_each_service([&](const router::ServiceEntry& service) {
         const std::string& domain = service.policy->domain;
-        if (!domain.empty() && may_be_ours(domain)) {
+        if (!domain.empty() && lan_.allows(domain)) {
             check(domain, service.name);
         } else if (!domain.empty()) {
             found.insert("the DNS name " + domain + " doesn't lead to service " + service.name +
@@ -492,80 +421,6 @@ std::vector<std::string> NameServer::clashes() {
     clashes_.assign(found.begin(), found.end());
     clashes_.resize(std::min(clashes_.size(), clashes_max));
     return clashes_;
-}
-
-std::optional<std::vector<names::Instance>> NameServer::find(std::string_view name) const {
-    const router::RouteTable& table = carriers_.router().table();
-    const router::ServiceEntry* service = table.service(name);
-    std::vector<names::Instance> instances;
-    const bool is_queued =
-        router::queueing_of(service, carriers_.router().availability().pool_policy(name)) !=
-        router::Queueing::none;
-    if (is_queued &&
-        (service == nullptr || !service->has_sound)) {  // the connection waits at this router
-        instances.push_back({.machine = table.self().name, .healthy = true, .port = 80});
-    }
-    if (service == nullptr) {
-        return is_queued ? std::optional(instances) : std::nullopt;
-    }
-    for (const router::Offer& offer : service->offers) {
-        if (offer.takes != router::Takes::streams || !offer.reach) {
-            continue;
-        }
-        const router::MachineEntry& machine = table.machine_at(offer.machine);
-        const envelope::InstanceAddress& address = offer.reach->address;
-        const bool others_reach_it = !is_queued && !base::is_loopback_host(address.host) &&
-                                     !base::is_wildcard_host(address.host);
-        instances.push_back(
-            {.machine = machine.name,
-             .healthy = offer.up() && machine.takes_streams() && !service->avoids(machine) &&
-                        (!offer.is_withdrawn || !config_.endpoints),
-             .weight = offer.weight,
-             .port = address.port,
-             .ipv4 =
-                 others_reach_it ? base::parse_ipv4(address.host) : std::optional<std::uint32_t>(),
-             .ipv6 = others_reach_it ? io::parse_ipv6(address.host) : std::nullopt,
-             .is_standby = offer.health == envelope::Health::standby && machine.reachable()});
-    }
-    return instances;
-}
-
-bool NameServer::is_confined(std::string_view name) const {
-    const router::RouteTable& table = carriers_.router().table();
-    const router::ServiceEntry* service = table.service(name);
-    return service != nullptr && service->has_confined &&
-           std::ranges::all_of(service->offers, [&table](const router::Offer& offer) {
-               return table.machine_at(offer.machine).is_confined;
-           });
-}
-
-bool NameServer::has_heard_of(const envelope::Address& instance) const {
-    const router::Availability& mesh = carriers_.router().availability();
-    return mesh.has_heard_of(instance.service) &&
-           (mesh.is_reachable(instance.machine) ||
-            mesh.has_heard_of(envelope::make_address("router", instance.machine)));
-}
-
-const names::ServiceIndex& NameServer::index() {
-    const router::RouteTable& table = carriers_.router().table();
-    const auto pools = router::unlisted_pools(table, carriers_.router().availability().machines());
-    const std::pair version(table.computed(), table.service_count() + pools.size());
-    if (std::exchange(index_version_, version) != version) {
-        index_ = {};
-        table.for_each_service([this](const router::ServiceEntry& one) { index_.add(one.name); });
-        for (const std::string& name : pools) {
-            index_.add(name);
-        }
-    }
-    return index_;
-}
-
-std::optional<names::Ipv6> NameServer::ipv6_door(const std::string& destination) {
-    return doors_ ? doors_->ipv6_address_of(destination) : std::nullopt;
-}
-
-std::optional<std::uint32_t> NameServer::door(const std::string& destination) {
-    return doors_ ? doors_->address_of(destination) : std::nullopt;
 }
 
 }  // namespace jetway::daemon

@@ -1,7 +1,7 @@
 // NameServer: answers DNS questions over UDP and TCP. protocols/names/responder.h says what the names in the
 // mesh's domain stand for. All other names are asked of the servers in `names.upstream`, or of
 // those that the machine had without the router (resolv_file.h, resolved_upstream.h). Those servers
-// also come before a domain that a member has chosen (protocols/names/lan_names.h).
+// also come before a domain that a member has chosen (lan_lookups.h).
 //
 // Every few minutes it looks up a name as the programs of this machine do. If that question doesn't
 // come here, an event says so.
@@ -18,13 +18,14 @@
 
 #include "base/failure_log.h"
 #include "config/deployment.h"
-#include "protocols/names/lan_names.h"
 #include "protocols/names/responder.h"
 #include "runtime/daemon/clients.h"
 #include "runtime/daemon/dns/dns_connection.h"
 #include "runtime/daemon/dns/dns_forwarder.h"
 #include "runtime/daemon/dns/domain_keeper.h"
 #include "runtime/daemon/dns/doors.h"
+#include "runtime/daemon/dns/lan_lookups.h"
+#include "runtime/daemon/dns/mesh_directory.h"
 #include "runtime/daemon/dns/resolved_upstream.h"
 #include "runtime/daemon/listen_retry.h"
 #include "runtime/io/lookup/lookup.h"
@@ -36,13 +37,13 @@ namespace jetway::daemon {
 
 class ResolvWatcher;
 
-class NameServer final : private names::Directory {
+class NameServer {
 public:
     static constexpr std::size_t client_limit = 64;
 
     // Both are borrowed.
     NameServer(Carriers& carriers, ByteStreams& streams);
-    ~NameServer() override;
+    ~NameServer();
 
     // Does what the deployment says now. Relative paths start at `folder`. After an error nothing
     // has changed.
@@ -76,38 +77,21 @@ private:
     void respond(DnsRequest request, const Reply& reply);
     // True if a service wants the name as its domain, but the LAN may have it.
     bool may_hide_host(const std::string& name) const;
-    void ask_upstream_about(const std::string& name, std::function<void()> on_done);
 
     void check_setup();
     void follow_resolv_conf();
 
-    bool is_complete() const override;
-    bool may_be_ours(std::string_view domain) const;
-    std::vector<std::string> claimants_of(std::string_view domain) const override;
-    bool has_had_door(const std::string& destination) const override {
-        return doors_ && doors_->has_address(destination);
-    }
-    std::optional<std::vector<names::Instance>> find(std::string_view service) const override;
-    bool is_confined(std::string_view name) const override;
-    bool has_heard_of(const envelope::Address& instance) const override;
-    const names::ServiceIndex& index() override;
-    std::optional<std::uint32_t> door(const std::string& destination) override;
-    std::optional<names::Ipv6> ipv6_door(const std::string& destination) override;
-
     Carriers& carriers_;
     ByteStreams& streams_;
-    base::Instant started_;
     config::NamesConfig config_{};
     std::string state_;
     std::map<std::string, Sockets> sockets_;  // by address
     std::unique_ptr<Doors> doors_;            // null if names have no addresses of this machine
     DnsForwarder forwarder_;
     ResolvedUpstream resolved_upstream_;
-    bool discovers_ = false;  // services can come from elsewhere than the configured links
-    names::ServiceIndex index_;
-    std::pair<std::uint64_t, std::size_t> index_version_{};  // of the route table
     base::FailureLog failures_;
-    names::LanNames lan_;
+    LanLookups lan_;
+    MeshDirectory directory_;
     names::Responder responder_;
     DomainKeeper domains_;
     std::vector<std::string> clashes_;
