@@ -5,6 +5,8 @@
 #include <tuple>
 #include <utility>
 
+#include "base/fnv.h"
+
 namespace jetway::envelope {
 
 namespace {
@@ -15,11 +17,7 @@ using BlockSpan = std::span<const std::shared_ptr<const CatalogEntries::Block>>;
 
 // True for one entry in 64: the six highest bits of its 32-bit FNV-1a hash are 0.
 bool ends_block(base::ByteView raw) {
-    std::uint32_t hash = 2'166'136'261U;
-    for (const std::uint8_t byte : raw) {
-        hash = (hash ^ byte) * 16'777'619U;
-    }
-    return hash >> 26U == 0;
+    return base::fnv32(raw) >> 26U == 0;
 }
 
 // Returns the index behind the blocks of `before`.

@@ -1,5 +1,7 @@
 #include "faces/mounts/qids.h"
 
+#include "base/fnv.h"
+
 namespace jetway::mounts {
 
 namespace {
@@ -14,15 +16,12 @@ std::uint64_t mix(std::uint64_t z) {
 }
 
 void add(std::uint64_t& hash, std::string_view name) {
-    for (const char c : name) {
-        hash = (hash ^ static_cast<std::uint8_t>(c)) * 0x100'0000'01b3U;  // FNV-1a
-    }
-    hash = mix(hash + name.size() + 1);
+    hash = mix(base::fnv64(hash, name) + name.size() + 1);
 }
 
 std::uint64_t hash_of(std::string_view service, const std::vector<std::string>& path,
                       std::size_t depth) {
-    std::uint64_t hash = 0xcbf2'9ce4'8422'2325U;
+    std::uint64_t hash = base::fnv64_basis;
     add(hash, service);
     for (std::size_t i = 0; i < depth; ++i) {
         add(hash, path[i]);

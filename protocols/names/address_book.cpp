@@ -1,23 +1,12 @@
-#include "base/text_decoder.h"
 #include "protocols/names/address_book.h"
 
 #include <algorithm>
 #include <utility>
 
+#include "base/fnv.h"
+#include "base/text_decoder.h"
+
 namespace jetway::names {
-
-namespace {
-
-// FNV-1a. The same name gets the same address on every machine, unless another name has it.
-std::uint32_t hash_of(std::string_view name) {
-    std::uint32_t hash = 0x811c9dc5U;
-    for (const char byte : name) {
-        hash = (hash ^ static_cast<std::uint8_t>(byte)) * 0x01000193U;
-    }
-    return hash;
-}
-
-}  // namespace
 
 std::optional<std::uint32_t> AddressBook::address_of(std::string_view name) {
     if (const auto known = addresses_.find(name); known != addresses_.end()) {
@@ -27,7 +16,8 @@ std::optional<std::uint32_t> AddressBook::address_of(std::string_view name) {
     if (names_.size() >= std::min<std::size_t>(most, range_.size() / 2)) {
         return std::nullopt;
     }
-    std::uint32_t place = hash_of(name);
+    // The same name gets the same address on every machine, unless another name has it.
+    std::uint32_t place = base::fnv32(name);
     while (!add(name, range_.first | (place & ~range_.mask()))) {
         ++place;
     }

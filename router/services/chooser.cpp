@@ -4,20 +4,16 @@
 #include <cmath>
 #include <map>
 
+#include "base/fnv.h"
+
 namespace jetway::services {
 
 namespace {
 
 // FNV-1a, followed by the mixing step of Random, so that every bit of the text affects every bit.
 std::uint64_t hash(std::uint64_t seed, std::string_view text) {
-    std::uint64_t value = seed;
-    for (const char c : text) {
-        value = (value ^ static_cast<unsigned char>(c)) * 0x100000001b3U;
-    }
-    return base::Random(value).next();
+    return base::Random(base::fnv64(seed, text)).next();
 }
-
-constexpr std::uint64_t fnv_basis = 0xcbf29ce484222325U;
 
 // Rendezvous hashing with weights: each candidate gets a number from (key, id), and the highest
 // wins. When a candidate goes, only its own keys move. With a uniform u, -w / ln(u) wins as often
@@ -30,7 +26,7 @@ double draw(std::uint64_t key, const Candidate& candidate) {
 }
 
 std::optional<std::size_t> by_key(std::span<const Candidate> candidates, std::string_view key) {
-    const std::uint64_t hashed = hash(fnv_basis, key);
+    const std::uint64_t hashed = hash(base::fnv64_basis, key);
     std::optional<std::size_t> best;
     double most = 0;
     for (std::size_t i = 0; i < candidates.size(); ++i) {
@@ -58,7 +54,7 @@ std::uint64_t least(std::span<const Candidate> candidates, Measure measure) {
 }  // namespace
 
 std::uint64_t instance_id(std::string_view where, std::string_view what) {
-    return hash(hash(fnv_basis, where), what);
+    return hash(hash(base::fnv64_basis, where), what);
 }
 
 std::uint64_t instance_id(std::string_view machine, const envelope::InstanceAddress& address) {
@@ -76,7 +72,7 @@ bool Wanted::can(const Capabilities* capabilities) const {
 }
 
 std::uint32_t version_number(std::string_view version) {
-    return static_cast<std::uint32_t>(hash(fnv_basis, version));
+    return static_cast<std::uint32_t>(hash(base::fnv64_basis, version));
 }
 
 // The candidate with the next higher id after the last choice. If there is none, the one with the
