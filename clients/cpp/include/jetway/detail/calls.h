@@ -68,7 +68,7 @@ public:
         entry.deadline = now + entry.call.timeout;
         deadlines_.emplace(entry.deadline, id);
         ++count(entry);
-        const bool ready = open_ && !is_held(entry);
+        const bool ready = open_ && !is_held(entry.call);
         const std::size_t others = bytes_[0][0] + bytes_[0][1];
         const bool is_full = entry.is_answer() ? !ready && has_no_room_aside(entry, now)
                                                : others > 0 && others + entry.size > most_waiting;
@@ -90,8 +90,8 @@ public:
     // A shortcut for start(), write_to() and written(), for a message that needn't wait. Returns
     // the bytes before its `rest`, or null. If the owner has written both, it calls passed().
     const Bytes* head_to_pass(const Call& message) {
-        if (!open_ || is_suspended_ || !queue_.empty() || message.has_call_key ||
-            message.is_durable || (!held_.empty() && (held_.has(message.destination) || held_.has("*")))) {
+        if (!open_ || !queue_.empty() || message.has_call_key || message.is_durable ||
+            is_held(message)) {
             return nullptr;
         }
         if (message.fields != passing_fields_ || message.destination != passing_to_) {
@@ -323,7 +323,7 @@ public:
             return queue_allowed(destination);
         }
         for (auto& [id, entry] : calls_) {
-            if (entry.step == Step::queued && is_held(entry) &&
+            if (entry.step == Step::queued && is_held(entry.call) &&
                 (destination == "*" || destination == entry.call.destination)) {
                 move(entry, Step::waiting);
             }
@@ -558,10 +558,10 @@ private:
     }
 
     // A router that stops holds `*`. It still takes answers.
-    bool is_held(const Entry& entry) const {
+    bool is_held(const Call& call) const {
         return is_suspended_ ||
-               (!held_.empty() && (held_.has(entry.call.destination) ||
-                                   (entry.call.kind != Call::Kind::answer && held_.has("*"))));
+               (!held_.empty() && (held_.has(call.destination) ||
+                                   (call.kind != Call::Kind::answer && held_.has("*"))));
     }
 
     // lacks_room_for() bounds the other answers. Refusals need no handler, so they have a limit here.
@@ -603,7 +603,7 @@ private:
 
     void queue_waiting() {
         for (auto& [id, entry] : calls_) {
-            if (entry.step == Step::waiting && !is_held(entry)) {
+            if (entry.step == Step::waiting && !is_held(entry.call)) {
                 queue(id, entry);
             }
         }
