@@ -383,7 +383,6 @@ public:
     const ConnectionLimits& limits() const { return limits_; }
     const NeighbourTable& neighbours() const { return peering_.neighbours(); }
     const services::LocalServices& services() const { return services_; }
-    const Paths& paths() const { return paths_; }
     const Forwarding& forwarding() const { return forwarding_; }
     const Calls& calls() const { return calls_; }
     const Farm& farm() const { return farm_; }
