@@ -240,12 +240,8 @@ bool Lanes::is_closed_to(const Lane& lane, const Transit& message, const Machine
         !(is_patient || message.delivery.was_released)) {
         return false;
     }
-    const ServiceEntry* service =
-        of_.table.service(envelope::split_address(lane.destination).service);
-    return now < lane.retry_at || service == nullptr ||
-           std::ranges::none_of(service->offers, [&](const Offer& offer) {
-               return offer.up() && &of_.table.machine_at(offer.machine) == &machine;
-           });
+    return now < lane.retry_at ||
+           !of_.table.is_up_at(envelope::split_address(lane.destination).service, machine);
 }
 
 Lanes::Step Lanes::await_instance(Lane& lane, Transit& message, const Decision& decision,

@@ -103,13 +103,8 @@ Outflow* OutflowTable::open(const Transit& message, const MachineEntry& machine,
     flow.listener = listener;
     flow.incarnation = machine.incarnation();
     flow.is_protected = message.is_protected;
-    const ServiceEntry* service =
-        of_.table.service(envelope::split_address(view.destination).service);
-    flow.had_instance =
-        envelope::split_address(view.destination).machine.empty() ||
-        (service != nullptr && std::ranges::any_of(service->offers, [&](const Offer& offer) {
-             return offer.up() && &of_.table.machine_at(offer.machine) == &machine;
-         }));
+    const envelope::Address to = envelope::split_address(view.destination);
+    flow.had_instance = to.machine.empty() || of_.table.is_up_at(to.service, machine);
     return &flow;
 }
 

@@ -515,6 +515,13 @@ std::string_view RouteTable::why_set_aside(std::string_view machine,
     return {};
 }
 
+bool RouteTable::is_up_at(std::string_view name, const MachineEntry& machine) const {
+    const ServiceEntry* entry = service(name);
+    return entry != nullptr && std::ranges::any_of(entry->offers, [&](const Offer& offer) {
+               return offer.up() && &machine_at(offer.machine) == &machine;
+           });
+}
+
 void RouteTable::compute(ServiceEntry& service) {
     promotions_.judge(service, [this](std::uint32_t index) {
         const MachineEntry& at = machines_[index];

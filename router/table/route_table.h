@@ -249,6 +249,8 @@ public:
 
     const MachineEntry& self() const { return machines_[own_index]; }
     const MachineEntry& machine_at(std::uint32_t index) const { return machines_[index]; }
+    // True if the machine offers the service, and that offer is up.
+    bool is_up_at(std::string_view name, const MachineEntry& machine) const;
     // The machines that the table leaves out, because their routers are older than oldest_release.
     const std::set<std::string>& too_old() const { return too_old_; }
     bool has_seen_confined() const { return has_seen_confined_; }
