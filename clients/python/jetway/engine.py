@@ -8,10 +8,8 @@ import contextvars
 import inspect
 import logging
 import os
-import queue
 import socket
 import ssl
-import threading
 import time
 import traceback
 import weakref
@@ -24,6 +22,7 @@ from .channel import Channel
 from .defaults import own_values
 from .find_router import Address, in_tests, local_router, tls_of_environment, why_no_router
 from .lending import CHECK_INTERVAL, Lending
+from .log import Log
 from .messages import LONG_SIZE, cancellation_of, error_fields, explain, pack_data, trace_of
 from .protocol import (Call, Cancelled, Connected, Envelope, Failed, GiveUp, HangUp, JetwayError, Job, Note, Problem,
                        Protocol)
@@ -31,8 +30,7 @@ from .records import OF_TOPICS, Service, is_one_way
 from .runs import FOLLOWERS_MAX, Run, SharedTask, call_in_own_context
 from .subscriber import Message, Subscriber
 from .tasks import start_task, with_timeout
-
-logger = logging.getLogger("jetway")
+from .workers import Workers, in_main_thread
 
 DIALLING = 5.0          # seconds for a connection over a network
 BEAT = 0.5              # seconds between two looks whether the loop still turns
@@ -66,8 +64,8 @@ class Engine:
         self._on_connect = _Function.of(on_connect) if on_connect else None
         self._on_error = _Function.of(on_error) if on_error else None
         self._answer_stream = answer_stream  # runs the handler of a streamed call: `jetway.map_worker.answer`
-        self._log = _Log()
-        self.workers = _Workers(self.loop)
+        self._log = Log()
+        self.workers = Workers(self.loop)
         self.lending: Optional[Lending] = None  # only for the blocking client
         self.last_flush: Optional[asyncio.Task[None]] = None  # only for the other one, once it has published
         self._tasks: Dict[Job, asyncio.Task[None]] = {}
@@ -745,95 +743,3 @@ class _Function(NamedTuple):
     def of(cls, function: Callable[[Any], Any]) -> _Function:
         return cls(function, inspect.iscoroutinefunction(function) or
                    inspect.iscoroutinefunction(getattr(function, "__call__", None)))
-
-
-class _Workers:
-    """Threads for plain functions. They never keep the process from ending."""
-
-    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        self._loop = loop
-        self._work: queue.SimpleQueue[Any] = queue.SimpleQueue()
-        self.threads: Set[threading.Thread] = set()
-        self._busy = 0
-
-    def run(self, function: Callable[[Any], Any], argument: Any) -> asyncio.Future[Tuple[Any, Any]]:
-        """Calls function(argument) in a thread. The future gets its result and its exception."""
-        self._ensure_free_thread()
-        done = self.adopt()
-        self._work.put((function, argument, done, trace.current.get()))
-        return done
-
-    def borrow(self, function: Callable[[Any], Any], argument: Any) -> None:
-        """The same for a function that returns soon when there is other work. So its thread counts as free."""
-        self._ensure_free_thread()
-        self._work.put((function, argument, None, None))
-
-    def adopt(self) -> asyncio.Future[Tuple[Any, Any]]:
-        """Counts a thread as busy, until finish() is called with the result."""
-        self._busy += 1
-        return self._loop.create_future()
-
-    def _ensure_free_thread(self) -> None:
-        if self._busy >= len(self.threads):
-            thread = forks.DaemonThread(target=self._serve, name=f"jetway-{len(self.threads) + 1}", daemon=True)
-            self.threads.add(thread)
-            thread.start()
-
-    def end(self) -> None:
-        """Ends the threads, each after its present work."""
-        for _ in self.threads:
-            self._work.put(None)
-
-    def _serve(self) -> None:
-        while True:
-            work = self._work.get()
-            if work is None:
-                return
-            function, argument, done, context = work
-            trace.enter(context)
-            result, problem = None, None
-            try:
-                with forks.ChildExits():
-                    result = function(argument)
-            except BaseException as error:
-                problem = error
-            try:
-                if done is not None:
-                    self._loop.call_soon_threadsafe(self.finish, done, result, problem)
-            except RuntimeError:  # the loop is closed
-                return
-            del work, function, argument, done, result, problem  # don't keep them until the next work
-
-    def finish(self, done: asyncio.Future[Tuple[Any, Any]], result: Any, problem: Any) -> None:
-        self._busy -= 1
-        if not done.done():
-            done.set_result((result, problem))
-
-
-def in_main_thread() -> bool:
-    return threading.current_thread() is threading.main_thread()
-
-
-class _Log:
-    """Logs each kind of message at most once a second, and then says how many there were."""
-
-    def __init__(self) -> None:
-        self._logged_at: Dict[str, float] = {}
-        self._missed: Dict[str, Tuple[int, str, int]] = {}  # the level and the text of the latest one, and a count
-
-    def __call__(self, level: int, kind: str, text: str, error: Optional[BaseException] = None) -> None:
-        if kind in self._missed or time.monotonic() < self._logged_at.get(kind, float("-inf")) + 1:
-            if not self._missed:
-                asyncio.get_running_loop().call_later(1, self.flush)
-            self._missed[kind] = level, text, self._missed.get(kind, (0, "", 0))[2] + 1
-            return
-        if len(self._logged_at) > 1000:
-            self._logged_at.clear()
-        self._logged_at[kind] = time.monotonic()
-        logger.log(level, "%s", text, exc_info=error)
-
-    def flush(self) -> None:
-        missed, self._missed = self._missed, {}
-        for kind, (level, text, count) in missed.items():
-            self._logged_at[kind] = time.monotonic()
-            logger.log(level, "%s%s", text, f" ({count - 1} more like this were not logged)" if count > 1 else "")

@@ -12,7 +12,8 @@ from collections.abc import Callable, Generator
 from typing import Any
 
 from . import forks, trace
-from .engine import Engine, logger
+from .engine import Engine
+from .log import logger
 from .messages import JetwayError
 from .records import FLUSH, SUBSCRIBE, Call
 from .subscriber import Message, Subscriber

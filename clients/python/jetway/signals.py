@@ -15,7 +15,7 @@ from types import FrameType
 from typing import Any, NamedTuple
 
 from . import forks
-from .engine import in_main_thread
+from .workers import in_main_thread
 
 DEBOUNCE_TIME = 0.25
 
