@@ -46,9 +46,10 @@ class Outputs(GatedMesh):
     def test_the_output_of_another_service_is_made_again(self):
         self.write({"a": b"one"})
         self.worker("cat")
-        self.start_worker("rented", BINARY, "serve", "shout", "--exec", "tr a-z A-Z")
+        self.world.process("shout", BINARY, "serve", "shout", "--exec", "tr a-z A-Z",
+                           "--socket", self.routers["hub"].socket)
         for service, words, output in (("work", "1 done", b"one"), ("shout", "1 done", b"ONE"),
-                                       ("shout@rented", "0 done", b"ONE")):
+                                       ("shout@hub", "0 done", b"ONE")):
             self.fails(self.at("hub", "map", service, self.inputs, "--out", self.out), 0, words)
             self.assertEqual(self.outputs(), {"a": output})
 
