@@ -1,7 +1,6 @@
 #include "config/access.h"
 
 #include <algorithm>
-#include <iterator>
 #include <set>
 
 #include "config/machine.h"
@@ -81,6 +80,11 @@ std::vector<std::size_t> rule_order(const std::vector<YamlNode>& keys, Problems&
     return order;
 }
 
+// True if `rule` asks for a restriction that is lost where `other` applies in its place.
+bool loses_restriction(const envelope::AccessRule& rule, const envelope::AccessRule& other) {
+    return (rule.call && rule.call != other.call) || (rule.offer && rule.offer != other.offer);
+}
+
 }  // namespace
 
 bool patterns_overlap(std::string_view a, std::string_view b) {
@@ -150,9 +154,17 @@ std::optional<std::vector<envelope::AccessRule>> AccessType::read(
     refuse_hidden_rules(*own, *section.find(name), section.problems());
     const RuleIndex index(*own);
     std::vector<envelope::AccessRule> rules = *own;
-    std::ranges::copy_if(above, std::back_inserter(rules), [&](const envelope::AccessRule& rule) {
-        return index.find(rule.service) == nullptr;
-    });
+    for (const envelope::AccessRule& rule : above) {
+        const envelope::AccessRule* instead = index.find(rule.service);
+        if (instead == nullptr) {
+            rules.push_back(rule);
+        } else if (instead->service != rule.service && loses_restriction(rule, *instead)) {
+            section.problems().add(section.find(name)->place,
+                                   "access: this machine's rule for " +
+                                       in_quotes(instead->service) + " hides the file's rule for " +
+                                       in_quotes(rule.service) + ": write that one here, too");
+        }
+    }
     return rules;
 }
 
@@ -172,8 +184,7 @@ void refuse_hidden_rules(const std::vector<envelope::AccessRule>& rules, const Y
         const auto first = heads.may_overlap(rule.service) && reversed_tails.may_overlap(reversed)
                                ? std::ranges::find_if(patterns, covers)
                                : patterns.end();
-        if (first != patterns.end() && ((rule.call && rule.call != (*first)->call) ||
-                                        (rule.offer && rule.offer != (*first)->offer))) {
+        if (first != patterns.end() && loses_restriction(rule, **first)) {
             problems.add(std::ranges::find(node.keys, rule.service, &YamlNode::text)->place,
                          "access: the rule for " + in_quotes(rule.service) +
                              " has no effect, because " + in_quotes((*first)->service) +

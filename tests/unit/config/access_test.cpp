@@ -89,6 +89,7 @@ machines:
             {with_certificates + "access: {db: {cal: [a]}}\n" + one_machine, "`call`"},
             {with_certificates + "access: {db: {call: }}\n" + one_machine, "list"},
             {with_certificates + "access: {db: [a]}\n" + one_machine, "a map"},
+            {with_certificates + rule + "machines: {a: {access: {'*': {}}}}", "hides the file's"},
             {with_certificates + "access: [db]\n" + one_machine, "a map"},
             {with_certificates + "access: {router: {}}\n" + one_machine, "is reserved"},
             {with_certificates + "access: {db@a: {}}\n" + one_machine, "expected a service"},
