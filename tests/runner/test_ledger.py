@@ -45,6 +45,11 @@ class Accounting(WithLedger):
         self.assertEqual(self.troubles("event-app-1", machine="shop", at=110), ["it has not arrived at app"])
         self.assertEqual(self.troubles("event-app-1", arrival_at("app"), at=110), ["it has not arrived at shop"])
 
+    def test_an_events_error_must_name_the_listener_that_is_gone(self):
+        for error, troubles in ("it has missed shop", []), ("it has missed somebody", ["it has missed somebody"]):
+            lines = arrival_at("app"), report("no-route", error=error)
+            self.assertEqual(self.troubles("event-app-1", *lines, machine="shop", at=110), troubles)
+
     def test_a_topics_message_must_come_once_and_in_order(self):
         both = [arrival_at("app"), arrival_at("shop")]
         for lines, troubles in ((both, []), (both[:1], ["it has not arrived at shop"]),

@@ -90,4 +90,6 @@ class Farm:
     def _map(self, address: str, count: int) -> None:
         results = self._caller.shell(f"seq --format 'probe %g 0' {count} | "
                                      f"timeout 90 jetway map {address} --retries {RETRIES}")
-        assert results.splitlines() == [f"probe {n + 1} 0"[::-1] for n in range(count)], f"wrong results: {results}"
+        # The command reverses each line with its newline, and `map` ends each result with another one.
+        wanted = "".join(f"probe {n + 1} 0\n"[::-1] + "\n" for n in range(count))
+        assert results == wanted.strip(), f"wrong results: {results}"

@@ -4,6 +4,7 @@ import collections
 import dataclasses
 import enum
 import math
+import re
 from collections.abc import Iterable, Iterator
 
 from tests.system.rehearsal import outboxes
@@ -128,7 +129,12 @@ class Call:
         receiver = next(name for name in CALLERS if name != self.caller) if self.kind in HAIRPINS else None
         for line in (*self.reports, *self.arrivals):
             if "code" in line:
-                yield line["error"], failure(line["code"], line["at"], receiver)
+                missed = self._missed_listener(line["error"]) if self.kind == "event" else receiver
+                yield line["error"], failure(line["code"], line["at"], missed)
+
+    def _missed_listener(self, error: str) -> str | None:
+        """An event's error names it, unless the sender's own router has failed."""
+        return next((name for name in CALLERS if name != self.caller and re.search(rf"\b{name}\b", error)), None)
 
     def may_still_succeed(self, now: float) -> bool:
         if self.ended is not None and self.kind in MESSAGES:
