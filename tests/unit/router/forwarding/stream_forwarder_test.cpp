@@ -154,7 +154,7 @@ TEST_SUITE("router.stream_forwarder") {
         ConnectionTable connections;
         Traffic traffic;
         const Router& a = t.mesh["a"];
-        StreamForwarder ways(a.options(), connections, a.paths(), a.gossip(), traffic);
+        StreamForwarder ways(a.options(), connections, a.forwarding().paths, a.gossip(), traffic);
         CHECK(ways.note_changed("c") == News::none);
         ways.send("c", {}, {}, nullptr, t.mesh.now);
         CHECK(ways.machines_behind(a.neighbours().to("b")->id) ==
