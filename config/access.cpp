@@ -147,7 +147,7 @@ std::optional<std::vector<envelope::AccessRule>> AccessType::read(const Section&
 
 std::optional<std::vector<envelope::AccessRule>> AccessType::read(
     const Section& section, std::string_view name, const std::vector<envelope::AccessRule>& above) {
-    const std::optional<std::vector<envelope::AccessRule>> own = read(section, name);
+    std::optional<std::vector<envelope::AccessRule>> own = read(section, name);
     if (!own || own->empty()) {
         return own;
     }
