@@ -46,10 +46,11 @@ struct Options {
     // their way.
     std::size_t high_mark() const { return queue / 4; }
     std::size_t low_mark() const { return queue / 8; }
+    static bool is_large(std::size_t size) { return size >= (256U << 10U); }
     // Each sender has one or two frames in flight, however large they are. So a queue that relies on
     // HOLD has this much more room for a large frame.
     std::size_t large_frame_room(std::size_t size) const {
-        return size < (256U << 10U) ? 0 : std::min(8 * size, 6 * queue);
+        return is_large(size) ? std::min(8 * size, 6 * queue) : 0;
     }
 };
 

@@ -17,8 +17,16 @@ constexpr std::uint64_t reported_amount_max = std::uint64_t{1} << 40U;
 }  // namespace
 
 bool Backlogs::has_room(const Connection& client, std::string_view name, std::size_t bytes) const {
-    return client.forwarding.backlog.excess(name, options_) <=
-           std::max(3 * options_.queue, options_.large_frame_room(bytes));
+    using terminal::Options;
+    const ClientBacklog& backlog = client.forwarding.backlog;
+    const std::uint64_t excess = backlog.excess(name, options_);
+    if (excess <= std::max(3 * options_.queue, options_.large_frame_room(bytes))) {
+        return true;
+    }
+    // Small envelopes keep some room behind all that large ones may take.
+    const std::size_t largest = backlog.of(name).largest;
+    return !Options::is_large(bytes) && Options::is_large(largest) &&
+           excess <= options_.large_frame_room(largest) + largest + options_.queue;
 }
 
 void Backlogs::on_delivered(Connection& client, const std::string& name, std::size_t bytes,
@@ -26,6 +34,7 @@ void Backlogs::on_delivered(Connection& client, const std::string& name, std::si
     ClientBacklog& backlog = client.forwarding.backlog;
     ClientBacklog::Name& one = backlog.names[name];
     one.add(bytes);
+    one.largest = std::max(one.largest, bytes);
     if (is_long(one.pending.bytes) && !backlog.is_long) {
         ask(client, now);
     } else if (!backlog.is_asked && backlog.ask_at == base::never) {

@@ -84,8 +84,10 @@ HeldDestinations::Keeping HeldDestinations::keep(Transit& transit, base::Instant
             ? of_.options.held
             : of_.options.queue +
                   std::max(in_flight_max, of_.options.large_frame_room(transit.body.size()));
+    const std::size_t reserve =
+        std::min(held->waiting.uncounted_for(transit.body.size()), of_.options.queue);
     if ((most > 0 && held->waiting.size() >= most) ||
-        waiting_bytes() + transit.body.size() > of_.options.held ||
+        waiting_bytes() + transit.body.size() > of_.options.held + reserve ||
         has_used_its_bytes(transit.pin) ||
         !held->waiting.add(transit, with_room_for_entries(bytes_max, held->waiting, of_.options),
                            now)) {

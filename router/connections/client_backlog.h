@@ -26,6 +26,7 @@ struct ClientBacklog {
         std::uint64_t begun_bytes = 0;  // in all
         std::uint64_t reported_bytes = 0;
         std::uint64_t reported_count = 0;
+        std::size_t largest = 0;                  // of the envelopes since the backlog was empty
         base::Instant waits_since = base::never;  // the oldest envelope, by the last report
 
         void add(std::size_t bytes) {

@@ -27,12 +27,22 @@ base::ByteView Transit::join_in_place(base::ByteView head, base::ByteView rest) 
     return joined;
 }
 
+void WaitingQueue::count(std::size_t body) {
+    bytes_ += cost_of(body);
+    large_bytes_ += terminal::Options::is_large(body) ? cost_of(body) : 0;
+}
+
+void WaitingQueue::uncount(std::size_t body) {
+    bytes_ -= cost_of(body);
+    large_bytes_ -= terminal::Options::is_large(body) ? cost_of(body) : 0;
+}
+
 bool WaitingQueue::add(const Transit& transit, std::size_t most, base::Instant now) {
-    const std::size_t cost = cost_of(transit.body.size());
-    if (bytes_ + cost > most) {
+    const std::size_t size = transit.body.size();
+    if (bytes_ - uncounted_for(size) + cost_of(size) > most) {
         return false;
     }
-    bytes_ += cost;
+    count(size);
     if (next_expiry_) {
         next_expiry_ = std::min(*next_expiry_, transit.expires);
     }
@@ -53,7 +63,7 @@ bool WaitingQueue::add(const Transit& transit, std::size_t most, base::Instant n
 }
 
 void WaitingQueue::put_back(Entry entry) {
-    bytes_ += cost_of(entry.body->size());
+    count(entry.body->size());
     next_expiry_.reset();
     const auto place = std::ranges::upper_bound(
         entries_, entry.transit.arrived, {}, [](const Entry& one) { return one.transit.arrived; });
@@ -68,7 +78,7 @@ void WaitingQueue::move_to_front(std::size_t index) {
 }
 
 std::deque<WaitingQueue::Entry> WaitingQueue::take_all() {
-    bytes_ = 0;
+    bytes_ = large_bytes_ = 0;
     next_expiry_.reset();
     return std::exchange(entries_, {});
 }
@@ -96,7 +106,9 @@ std::deque<WaitingQueue::Entry> WaitingQueue::take_if(const Filter& is_wanted) {
     std::deque<Entry> rest;
     for (Entry& entry : entries_) {
         const bool wanted = is_wanted(entry);
-        bytes_ -= wanted ? cost_of(entry.body->size()) : 0;
+        if (wanted) {
+            uncount(entry.body->size());
+        }
         (wanted ? taken : rest).push_back(std::move(entry));
     }
     entries_ = std::move(rest);
@@ -134,7 +146,7 @@ WaitingQueue::Entry WaitingQueue::take_at(std::size_t index) {
     std::rotate(entries_.begin(), wanted, wanted + 1);
     Entry taken = std::move(entries_.front());
     entries_.pop_front();
-    bytes_ -= cost_of(taken.body->size());
+    uncount(taken.body->size());
     if (entries_.empty()) {  // until then, an early expiry costs less than a search
         next_expiry_.reset();
     }

@@ -217,7 +217,8 @@ public:
     static constexpr std::size_t entry_overhead = 368;
     static_assert(sizeof(Entry) <= entry_overhead + entry_overhead / 8);
 
-    // Returns false if the queue would then hold more than `most` bytes.
+    // Returns false if the queue would then hold more than `most` bytes. Large envelopes get a higher
+    // limit, so they don't count against a small one that follows them.
     bool add(const Transit& transit, std::size_t most, base::Instant now);
     // Takes an entry that has waited before. It goes before those that have arrived later.
     void put_back(Entry entry);
@@ -235,10 +236,18 @@ public:
     const std::deque<Entry>& entries() const { return entries_; }
     std::size_t size() const { return entries_.size(); }
     std::size_t bytes() const { return bytes_; }
+    // The part of bytes() that doesn't count against an envelope of this size.
+    std::size_t uncounted_for(std::size_t size) const {
+        return terminal::Options::is_large(size) ? 0 : large_bytes_;
+    }
 
 private:
+    void count(std::size_t body);
+    void uncount(std::size_t body);
+
     std::deque<Entry> entries_;
     std::size_t bytes_ = 0;
+    std::size_t large_bytes_ = 0;
     mutable std::optional<base::Instant> next_expiry_;  // empty: it must be found again
 };
 

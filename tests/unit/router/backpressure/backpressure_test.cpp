@@ -3,6 +3,7 @@
 
 #include "envelope/announce.h"
 #include "envelope/hello.h"
+#include "router/backpressure/backlogs.h"
 #include "tests/unit/envelope/catalogs.h"
 #include "tests/unit/router/peer.h"
 
@@ -262,6 +263,41 @@ TEST_SUITE("router.flow_control") {
         CHECK(a.backpressure.held().waiting_bytes() >
               a.options.high_mark() + a.options.unacknowledged);
         CHECK(a.backpressure.held().waiting_bytes() < 4 * a.options.queue);
+    }
+
+    TEST_CASE("large envelopes leave room for small ones, at a held destination and in a backlog") {
+        constexpr std::size_t large = 2'000'000;
+        Machine a;
+        a.options.queue = a.options.backlog = 1'000'000;
+        a.options.held = 3 * large + 200;
+        Connection& client = a.connect();
+        a.backpressure.held().on_hold(a.b, "far@b", a.now);
+        const auto keeps = [&](std::size_t size) {
+            Machine::Envelope sent = a.envelope(client, "far", size, "b");
+            return a.backpressure.held().keep(sent.transit, a.now) ==
+                   HeldDestinations::Keeping::waits;
+        };
+        Backlogs backlogs(a.options, a.connections);
+        const auto delivers = [&](std::size_t size) {
+            const bool has_room = backlogs.has_room(client, "near", size);
+            if (has_room) {
+                backlogs.on_delivered(client, "near", size, a.now);
+            }
+            return has_room;
+        };
+        const auto fill = [](const auto& takes, std::size_t size) {
+            std::size_t bytes = 0;
+            while (takes(size)) {
+                bytes += size;
+            }
+            return bytes;
+        };
+        CHECK(fill(keeps, large) == 3 * large);
+        CHECK(fill(delivers, large) > 3 * large);
+        for (const std::size_t small : {fill(keeps, 10'000), fill(delivers, 10'000)}) {
+            CHECK(small > a.options.queue / 2);
+            CHECK(small < 3 * a.options.queue);
+        }
     }
 
     TEST_CASE("one machine gets half of the held destinations") {
