@@ -269,7 +269,7 @@ TEST_SUITE("router.flow_control") {
         constexpr std::size_t large = 2'000'000;
         Machine a;
         a.options.queue = a.options.backlog = 1'000'000;
-        a.options.held = 3 * large + 200;
+        a.options.held = 3 * large + 2'000;
         Connection& client = a.connect();
         a.backpressure.held().on_hold(a.b, "far@b", a.now);
         const auto keeps = [&](std::size_t size) {
