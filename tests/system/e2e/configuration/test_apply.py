@@ -66,7 +66,9 @@ class Applying(AppliedMesh):
 
     def test_a_hidden_rule_is_refused_even_with_force(self):
         self.init()
-        self.fails(self.apply("access: {'*': {}, 'db-*': {call: [hub]}}", "--force"), 3, "change their order")
+        done = self.apply("access: {'*': {}, 'db-*': {call: [hub]}}", "--force")
+        self.assertEqual(done.returncode, 3)
+        self.assertIn("change their order", done.stdout + done.stderr)
 
     def test_doctor_finds_a_misspelled_rule(self):
         self.mesh_with_db()
