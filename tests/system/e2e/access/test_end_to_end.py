@@ -187,7 +187,7 @@ class Failures(AccessMesh):
         file = self.world.write("plain.yml", f"insecure: true\nmachines: {{c: {{listen: '{self.address('c')}'}}}}\n")
         self.deployment()
         self.file = self.world.write("a.yml", f"""\
-security: {{certificates: certs}}
+security: {{certificates: certs, network: tcp}}
 {DB_RULE}
 machines: {{a: {{terminals: [{{name: to-c, type: network, address: '{self.address('c')}'}}]}}, c: {{}}}}
 """)

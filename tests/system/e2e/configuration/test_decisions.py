@@ -1,4 +1,4 @@
-"""Policies, registrations and drains that were set by command last: docs/services.md, "Decisions last"."""
+"""Policies, registrations and drains that were set by command last: docs/services.md, "Runtime overrides"."""
 
 import json
 import unittest

@@ -1,4 +1,4 @@
-"""The second connection of a direct link: docs/networks.md, "Byte streams"."""
+"""The second connection of a direct link: docs/protocol.md, "The second connection"."""
 
 import unittest
 

@@ -486,7 +486,7 @@ class Start(Tls):
         text = "security: {certificates: certs}\nmachines: {machine-a: {listen: '%s0.0.0.0:%d'}}\n"
         file = self.world.write("open.yml", text % ("tls://", port))
         jetway_certs(file, self.certs)
-        self.refused(self.world.write("tcp.yml", text % ("", port)), "machine-a", "insecure: true")
+        self.refused(self.world.write("tcp.yml", text % ("tcp://", port)), "machine-a", "insecure: true")
         router, = self.world.routers(file, ["machine-a"])
         self.assertFalse(router.ask("status")["insecure"])
 

@@ -125,7 +125,7 @@ class Results(JoinedMesh):
         address = self.free_address()
         file = self.world.write("plain.yml", f"""\
 admin: {{listen: []}}
-security: {{certificates: certs}}
+security: {{certificates: certs, network: tcp}}
 access: {{vault: {{}}}}
 machines:
   a: {{listen: "{address}"}}
