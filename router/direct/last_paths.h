@@ -1,5 +1,5 @@
 // LastPaths: makes each direct link a backup link of gossip, so that its two machines keep a route
-// when the mesh between them fails (docs/correctness.md, "The last path").
+// when the mesh between them fails (docs/networks.md, "The fallback link").
 //
 //   closed ── a route to the other end has taken the link for a moment ──► open
 //      ▲                                                                    │

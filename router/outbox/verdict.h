@@ -1,4 +1,4 @@
-// What a fate means for a durable message (docs/durable.md, "Failures").
+// What a fate means for a durable message (docs/durable.md, "Dead letters").
 #pragma once
 
 #include "envelope/flow.h"

@@ -1,6 +1,6 @@
 // Availability: says whether a destination is usable, awaited until some time, or gone, and why. Every
 // envelope, stream and job that waits for a destination asks here, and nothing else combines these
-// times. The table "How long a call waits" in docs/correctness.md is its test.
+// times. The table "How long a call waits" in docs/protocol.md is its test.
 //
 // It draws on Reachability for the state of each machine, and on Returning for the destinations that
 // a restart or a change of links has taken away for a moment.

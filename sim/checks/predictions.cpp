@@ -43,7 +43,7 @@ bool takes_last_instance(const Incident& incident, const Failure& call) {
                : call.is_refusal() && std::ranges::all_of(call.instances, has_left);
 }
 
-// docs/jobs.md, "What to expect".
+// docs/jobs.md, "When something fails".
 bool takes_job(const Incident& outage, const Failure& job, const Plan& plan) {
     const bool has_begun = job.began != base::never;
     const bool comes_back = outage.fault == Fault::crash || outage.fault == Fault::power_loss;

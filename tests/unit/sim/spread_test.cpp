@@ -1,4 +1,4 @@
-// Below full load, a pool's jobs spread over its machines: docs/calls.md, "How jobs are queued".
+// Below full load, a pool's jobs spread over its machines: docs/jobs.md, "How jobs are queued".
 #include <doctest/doctest.h>
 
 #include <map>
