@@ -3,6 +3,7 @@
 #include <map>
 
 #include "base/address.h"
+#include "router/connections/client_admission.h"
 #include "runtime/io/tls/certificate.h"
 
 namespace jetway::daemon {
@@ -37,6 +38,11 @@ router::Arrival arrival_of_client(const io::Stream& stream, io::LocalPeers& peer
         who.tcp_user = {.uid = *user, .gid = unknown_group};
     }
     return who;
+}
+
+router::Refused why_not_trusted(const router::LocalAccounts& accounts, const io::Stream& stream,
+                                io::LocalPeers& peers) {
+    return router::why_not_trusted(accounts, arrival_of_client(stream, peers));
 }
 
 router::Arrival with_write_right(router::Arrival who, bool write,

@@ -31,6 +31,9 @@ router::Arrival arrival_of(router::Entry by, const io::Stream& stream);
 // The same for a client of a listener. It also finds the user behind a TCP connection from this
 // machine, so call it before the first read.
 router::Arrival arrival_of_client(const io::Stream& stream, io::LocalPeers& peers);
+// Says why the account at the other end of that stream isn't one of `accounts`.
+router::Refused why_not_trusted(const router::LocalAccounts& accounts, const io::Stream& stream,
+                                io::LocalPeers& peers);
 
 // A client of 9P or HTTP may ask for changes to the router. On a Unix socket, the rights of its user
 // decide about them. Elsewhere it needs the listener's `write`, and all rights of this machine. A

@@ -4,7 +4,6 @@
 
 #include "config/state_files.h"
 #include "envelope/claims.h"
-#include "router/connections/client_admission.h"
 #include "runtime/daemon/certificates/ca_folder.h"
 #include "runtime/daemon/rights.h"
 #include "runtime/io/files/file.h"
@@ -66,8 +65,7 @@ std::optional<std::string> PlaneGate::why_not(const io::Stream& stream) {
     if (const io::Certificate* peer = stream.peer_certificate()) {
         return why_not(*peer);
     }
-    const router::Refused why =
-        router::why_not_trusted(accounts_, daemon::arrival_of_client(stream, peers_));
+    const auto why = daemon::why_not_trusted(accounts_, stream, peers_);
     return why ? std::optional(why->text) : std::nullopt;
 }
 
