@@ -24,9 +24,10 @@ Rules = dict[str, dict[str, list[str]]]
 
 
 def random_rules(chance: random.Random) -> Rules:
+    patterns = chance.sample(("db-*", "*-prod", "*", "web", SERVER), chance.randint(0, 3))
     return {pattern: {key: chance.sample(MACHINES, chance.randint(1, 3)) for key in ("call", "offer")
                       if chance.random() < 0.7}
-            for pattern in chance.sample(("db-*", "*-prod", "*", "web", SERVER), chance.randint(0, 3))}
+            for pattern in sorted(patterns, key=lambda pattern: pattern == "*")}  # a hidden rule is refused
 
 
 class Histories(AppliedMesh):
@@ -159,7 +160,7 @@ class StricterReloads(TestCase):
 
     def test_a_plain_link_ends_when_its_own_listener_requires_tls(self) -> None:
         listeners = {"web": f"ws://{self.address}/", "lan": f"tcp://{self.host}:{self.other_port}"}
-        hub = self.start("hub", "security: {certificates: certs}\n"
+        hub = self.start("hub", "security: {certificates: certs, network: tcp}\n"
                                 f"machines: {{hub: {{listen: {list(listeners.values())}}}}}")
         for machine, address in listeners.items():
             link = {"name": "to-hub", "type": "network", "address": address}
@@ -168,7 +169,7 @@ class StricterReloads(TestCase):
         def linked() -> set[str]:
             return {row["machineId"] for row in hub.ask("neighbours")["neighbours"] if row["state"] == "up"}
         until(lambda: linked() == {"web", "lan"})
-        self.reload(hub, "certs}", "certs, network: tls}")
+        self.reload(hub, "network: tcp", "network: tls")
         self.assertEqual(linked(), {"lan"})
 
     def test_a_program_follows_a_renamed_terminal_and_ends_with_a_removed_one(self) -> None:
