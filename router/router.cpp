@@ -936,6 +936,9 @@ Router::Effects Router::take_effects() {
     effects.has_new_domains = std::exchange(has_new_domains_, false);
     effects.has_new_roles = std::exchange(has_new_roles_, false);
     effects.has_new_members = records_.take_new_members();
+    if (effects.has_new_members) {
+        availability_.machines().recall(records_.roster().missing(now_), now_);
+    }
     effects.has_new_document = records_.take_new_document();
     effects.writes = connections_.take_writes();
     review_output(effects.writes);

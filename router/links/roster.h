@@ -2,8 +2,8 @@
 // machine together with its route, and no file lists them.
 //
 // A machine is a member from when a router first reaches it, until it is revoked or has been missing
-// for 30 days. Neighbours tell each other of missing members. The roster only informs people: no
-// route and no permission depends on it.
+// for 30 days. Neighbours tell each other of missing members. No route and no permission depends
+// on the roster. It informs people, and tells the sender of an event whom it has missed.
 //
 // A revoked machine can restart, and link with a router that hasn't heard of the revocation. To the
 // others, it then seems to have joined again. That router corrects them with a tombstone: a record

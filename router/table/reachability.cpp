@@ -31,6 +31,7 @@ void Reachability::prune(base::Instant now) {
         return now - one.second.at >= absent_prune_interval &&
                state_of(one.second.machine) != State::unreachable;
     });
+    std::erase_if(recalled_, [&](const auto& one) { return now - one.second.since >= absent_ttl; });
     prune_unlisted_pools(now);
     const base::Duration ttl =
         machines_.size() < entries_max / 2 && departure_count_ < departures_max / 2
@@ -226,6 +227,19 @@ std::optional<base::Instant> Reachability::unreachable_since(std::string_view se
     return last;
 }
 
+void Reachability::recall(const std::vector<envelope::MemberRecord>& missing, base::Instant now) {
+    recalled_.clear();
+    for (const envelope::MemberRecord& member : missing) {
+        const std::chrono::seconds absence(member.missing_seconds);
+        if (absence < absent_ttl && state_of(member.machine) == State::unknown &&
+            recalled_.size() < departures_max) {
+            for (const std::string& service : member.services) {
+                recalled_.emplace(service, Recalled{member.machine, now - absence});
+            }
+        }
+    }
+}
+
 std::vector<std::string_view> Reachability::absent_with(std::string_view service) const {
     std::vector<std::string_view> absent;
     if (const auto found = departed_.find(service); found != departed_.end()) {
@@ -235,6 +249,11 @@ std::vector<std::string_view> Reachability::absent_with(std::string_view service
                                  return state == State::unreachable ||
                                         (state == State::stopped && !is_ephemeral(name));
                              });
+    }
+    for (auto [one, end] = recalled_.equal_range(service); one != end; ++one) {
+        if (state_of(one->second.machine) == State::unknown) {
+            absent.push_back(one->second.machine);
+        }
     }
     return absent;
 }
@@ -313,6 +332,7 @@ void Reachability::on_changed(const std::string& name,
 }
 
 void Reachability::on_revoked(const std::string& name, base::Instant now) {
+    std::erase_if(recalled_, [&](const auto& one) { return one.second.machine == name; });
     if (const auto found = machines_.find(name); found != machines_.end()) {
         Machine& machine = found->second;
         machine.revoked_at = now;

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "base/time.h"
+#include "envelope/records.h"
 #include "gossip/gossip.h"
 #include "router/services/policy.h"
 
@@ -61,6 +62,8 @@ public:
         base::Instant unlisted_since = base::never;  // when `pool_machine` was forgotten
     };
     const std::map<std::string, Departed, std::less<>>& departed() const { return departed_; }
+    // Takes the roster's missing members, which this router may never have reached.
+    void recall(const std::vector<envelope::MemberRecord>& missing, base::Instant now);
     // The members that offered the service when they lost their routes, and may come back.
     std::vector<std::string_view> absent_with(std::string_view service) const;
     // The permanent machines that have lost their routes within a day, with what they had then.
@@ -112,6 +115,11 @@ private:
         std::vector<std::string> roles{};  // when it lost its route; only for people to read
     };
 
+    struct Recalled {
+        std::string machine;
+        base::Instant since{};
+    };
+
     Machine* find_or_add(const std::string& machine, base::Instant now);
     void note_departure(const std::string& machine, const std::string& name,
                         const envelope::CatalogService& entry);
@@ -130,6 +138,7 @@ private:
     std::size_t departure_count_ = 0;                     // of all machines
     base::Instant prune_at_ = base::Instant::min();
     base::Instant sweep_at_ = base::never;
+    std::multimap<std::string, Recalled, std::less<>> recalled_;  // by service
     std::deque<std::string> unlisted_pools_;  // pools of forgotten machines, the oldest first
 };
 
