@@ -75,7 +75,8 @@ class Asker(threading.Thread):
 
     async def _keep_asking(self):
         client = Client(str(self.path))
-        core = client.engine().core  # for the ids, and for repeated answers, which the library hides
+        engine = client.engine()
+        core = engine.core  # for the ids, and for repeated answers, which the library hides
         core._unexpected = lambda envelope, _: self._take(envelope)
         # In each interval, every destination gets one request.
         step, due = self.interval / len(self.destinations), time.monotonic()
@@ -88,7 +89,8 @@ class Asker(threading.Thread):
             call = core.request(destination, payload, None, now, now + TIMEOUT, waiter)
             self._known[call.number] = request = Request(self.machine, destination, call.number, due, client.address)
             self.requests.append(request)
-            asyncio.create_task(client._end(call, waiter)).add_done_callback(functools.partial(self._end, call))
+            ending = asyncio.create_task(client._end(engine, call, waiter))
+            ending.add_done_callback(functools.partial(self._end, call))
             # If this process was delayed, that is not the routers' fault.
             due = now if now - due > 1 else due + step
         await client.close()
