@@ -69,7 +69,7 @@ class Packages(unittest.TestCase):
         self.assertEqual(self.files(system) - before - {"etc/shadow-", "etc/gshadow-"}, set())  # userdel's own backups
 
     def test_the_program_is_hardened_and_apt_patches_its_libraries(self):
-        for library in ("libssl", "libuv", "libc-?ares", "libyaml-cpp"):
+        for library in ("libssl", "libuv", "libc-?ares", "libsqlite3"):
             self.assertRegex(" ".join(self.libraries), library)
         with tempfile.TemporaryDirectory(prefix=PREFIX) as folder:
             run(["dpkg-deb", "--extract", self.router_package, folder])
