@@ -40,6 +40,10 @@ class Accounting(WithLedger):
             with self.subTest(change):
                 self.assertEqual(troubles(**change), [change.get("error", "link-lost")])
 
+    def test_a_streamed_call_may_time_out_only_if_a_fault_has_met_its_request(self):
+        self.assertEqual(self.troubles("stream-app-1", error="timeout", fault=SILENCE, at=101), [])
+        self.assertEqual(self.troubles("stream-app-1", error="timeout", fault=SILENCE, at=110), ["timeout"])
+
     def test_an_event_may_skip_only_the_listener_that_is_gone(self):
         self.assertEqual(self.troubles("event-app-1", arrival_at("app"), machine="shop", at=110), [])
         self.assertEqual(self.troubles("event-app-1", machine="shop", at=110), ["it has not arrived at app"])
